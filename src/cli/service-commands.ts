@@ -51,6 +51,7 @@ interface NodeFlags extends ServiceFlags {
   readonly walSegmentBytes?: number;
   readonly scrubIntervalMs?: number;
   readonly scrubBytesPerSecond?: number;
+  readonly tableCheckIntervalMs?: number;
   readonly saltReadsPerSecond?: number;
 }
 
@@ -126,6 +127,7 @@ export function addNodeCommand(program: Command, done: (status: number) => void)
     .option('--wal-segment-bytes <n>', 'size of a log file', bytes)
     .option('--scrub-interval-ms <ms>', 'time between two comparisons of the replicas', interval)
     .option('--scrub-bytes-per-second <n>', 'what these read at most, all together', bytes)
+    .option('--table-check-interval-ms <ms>', 'pause between two checks of all tables for damage', interval)
     .option(
       '--salt-reads-per-second <n>',
       'salt keys that are read so often; 0: never by itself',
@@ -166,6 +168,7 @@ export function addNodeCommand(program: Command, done: (status: number) => void)
             walSegmentBytes: flags.walSegmentBytes,
             scrubIntervalMs: flags.scrubIntervalMs,
             scrubBytesPerSecond: flags.scrubBytesPerSecond,
+            tableCheckIntervalMs: flags.tableCheckIntervalMs,
             saltReadsPerSecond: flags.saltReadsPerSecond,
           }),
         });

@@ -23,7 +23,6 @@ export interface LevelOptions {
 /** What LevelDB offers beyond the portable interface of `Level`. */
 interface LevelControls {
   compactRange(start: Uint8Array, end: Uint8Array): Promise<void>;
-  approximateSize(start: Uint8Array, end: Uint8Array): Promise<number>;
   getProperty(name: string): string;
 }
 
@@ -70,16 +69,6 @@ export function readFigures(database: LevelDatabase): LevelFigures {
   return parseStats(database.getProperty('leveldb.stats'));
 }
 
-/** Returns the names of the table files that hold what is in the database now: all of them are complete. */
-export function liveTables(database: LevelDatabase): string[] {
-  return parseTables(database.getProperty('leveldb.sstables'));
-}
-
-/** Returns the files in the text of the property `leveldb.sstables` (db/version_set.cc, DebugString): ` 7:3021['a' .. 'b']`. */
-export function parseTables(text: string): string[] {
-  return [...text.matchAll(/^ (\d+):\d+\[/gm)].map(([, number]) => `${number!.padStart(6, '0')}.ldb`);
-}
-
 /** Returns the figures in the text of the property `leveldb.stats` (db/db_impl.cc, GetProperty). */
 export function parseStats(text: string): LevelFigures {
   // "Level Files Size(MB) Time(sec) Read(MB) Write(MB)" below three heading lines; empty levels may be left
@@ -112,10 +101,13 @@ const CODES: Readonly<Record<string, DiskErrorCode>> = {
   LEVEL_IO_ERROR: 'EIO',
 };
 
-/** Whether LevelDB has met a file that is not what it wrote: it will meet it again, also after another start. */
+/** What it says, as text only, of a table that is gone, and of a read beyond the end of one (util/env_posix.cc). */
+const UNREADABLE = /\.(ldb|sst): (No such file or directory|Invalid argument)$/;
+
+/** Whether LevelDB has met a file that is not what it wrote, or misses a table: it will meet it again, also after another start. */
 export function isCorruption(error: unknown): boolean {
   for (let cause = error; cause instanceof Error; cause = cause.cause)
-    if ('code' in cause && cause.code === 'LEVEL_CORRUPTION') return true;
+    if (('code' in cause && cause.code === 'LEVEL_CORRUPTION') || UNREADABLE.test(cause.message)) return true;
   return false;
 }
 

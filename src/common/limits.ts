@@ -202,6 +202,8 @@ export const WAL_AHEAD_BYTES = 128 * 1024;
 export const CHECKPOINT_BYTES = 64 * 1024 * 1024;
 /** Time between two comparisons of a partition's replicas by hash. */
 export const SCRUB_INTERVAL_MS = 6 * 3_600_000;
+/** Ranges of lost keys that a replica names: they are in each of its promises. More are joined with their neighbours. */
+export const LOST_RANGES_MAX = 64;
 /** Bytes of rows per second that the scrubs of a node read, all together: 160 GiB in the time between two. */
 export const SCRUB_BYTES_PER_SECOND = 8 * 1024 * 1024;
 /** What a scrub reads in one go, at least and at most: at a high rate, what is due in a tick. It runs on the event loop. */

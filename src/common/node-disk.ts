@@ -22,14 +22,15 @@ const CODES: Readonly<Record<string, DiskErrorCode>> = {
   EROFS: 'EIO',
 };
 
-function diskError(cause: unknown): DiskError {
+/** Maps an error of `node:fs`. */
+export function diskError(cause: unknown): DiskError {
   if (cause instanceof DiskError) return cause;
   const { code, message } = cause as NodeJS.ErrnoException;
   return new DiskError(CODES[code ?? ''] ?? 'EOTHER', message, cause);
 }
 
 /** Runs a blocking call and maps what it throws. */
-function mapped<T>(call: () => T): T {
+export function mapped<T>(call: () => T): T {
   try {
     return call();
   } catch (error) {

@@ -1,6 +1,6 @@
 /**
  * The node's `Store` on LevelDB. Owns the order of operations, what survives a crash, and the throttling of
- * `clear`. It knows nothing of keys and checks no checksums: `layout.ts` puts a CRC into every value.
+ * `clear`. It knows nothing of keys. LevelDB writes and compacts; what is read, `store/` reads and checks (its DESIGN.md).
  * INVARIANT: LevelDB's own log is never trusted. It is written without fsync, and after a power cut its
  * reader skips unreadable blocks and goes on behind them (db/log_reader.cc, kBadRecord): a hole, not a
  * prefix. So opening deletes it. What remains are the tables that the MANIFEST names; each is a whole
@@ -11,52 +11,25 @@
  * INVARIANT: after the first failed write no later one is tried, so that no gap can arise. Reads go on.
  */
 import { performance } from 'node:perf_hooks';
-import type { Callback, Disk } from '../common/disk.ts';
+import type { Callback } from '../common/disk.ts';
 import { DiskError } from '../common/disk.ts';
 import { assert } from '../common/errors.ts';
 import {
+  isCorruption,
   type LevelDatabase,
   type LevelFigures,
-  type LevelOptions,
-  liveTables,
   openLevel,
   readFigures,
   toDiskError,
 } from '../common/leveldb.ts';
 import { closedError, RangeRemoval } from './range-removal.ts';
 import { type BatchFigures, BatchTimes } from './storage-figures.ts';
-import type { Page, PageRange, Store, StoreRow, StoreView, StoreWrite } from './store.ts';
-import { checkTables } from './tables.ts';
-
-/** Sizes that suit a node with some GiB of data on two cores. */
-export const LEVEL_STORE_DEFAULTS = {
-  cacheBytes: 64 * 1024 * 1024,
-  /** A crash replays up to two of these from the WAL; a checkpoint (64 MiB of WAL) writes a few tables. */
-  writeBufferBytes: 16 * 1024 * 1024,
-  tableBytesMax: 8 * 1024 * 1024,
-  openFilesMax: 512,
-  /** Queued batches are merged into one up to this size. */
-  mergeBytesMax: 1024 * 1024,
-  /** Rows that one slice of `clear` deletes, and the pause after it: at most 100,000 rows a second. */
-  clearRowsMax: 500,
-  clearPauseMs: 5,
-  /** Bytes of tables that are removed per second, at most. */
-  clearBytesPerSecond: 64 * 1024 * 1024,
-  /** Bytes of tables whose space is given back at a time, and the least that is worth it. */
-  reclaimBytes: 8 * 1024 * 1024,
-  reclaimBytesMin: 1024 * 1024,
-  /** `clear` waits while level 0 holds this many files; LevelDB slows all writes at 8. */
-  clearLevel0FilesMax: 6,
-} as const;
-
-type Numbers<T> = { readonly [name in keyof T]: number };
-
-/** Where the store's files are, and its sizes (defaults: `LEVEL_STORE_DEFAULTS`). */
-export interface LevelStoreOptions extends LevelOptions, Numbers<typeof LEVEL_STORE_DEFAULTS> {
-  readonly disk: Pick<Disk, 'listSync' | 'openSync' | 'removeSync'>;
-  /** Path of `directory` below the root of `disk`. */
-  readonly path: string;
-}
+import { StoreDamage, StoreFiles } from './store/files.ts';
+import { type Inspected, inspect } from './store/inspection.ts';
+import { manifestName } from './store/manifest.ts';
+import { LEVEL_STORE_DEFAULTS, type LevelStoreOptions } from './store/options.ts';
+import { StoreReader } from './store/reader.ts';
+import type { Page, PageRange, RowRange, Store, StoreView, StoreWrite } from './store.ts';
 
 /** How loaded the store is, for shedding load before LevelDB stalls every writer, and what its batches took. */
 export interface LevelStoreFigures extends LevelFigures, BatchFigures {
@@ -78,46 +51,56 @@ interface Read {
   readonly done: Callback<Uint8Array | undefined>;
 }
 
-interface Clearing {
-  readonly from: Uint8Array;
-  readonly to: Uint8Array;
-}
-
 /**
  * Above every key that `layout.ts` makes. A key up here would only make `sync` compact its tables as well.
  */
 const BEYOND = new Uint8Array(64).fill(255);
 /** Done jobs at the head of the queue before they are cut off. */
 const QUEUE_TRIM = 4096;
-/** Rows that one thread reads one after the other, at least, and how many threads take part. */
-const READS_PER_THREAD_MIN = 8;
-const READ_THREADS_MAX = 4;
-const READ_CHUNK_ROWS = 1000;
-const READ_CHUNK_BYTES_MAX = 256 * 1024;
+/** Read for one slice of `clear`, at most. */
+const SLICE_BYTES = 4 * 1024 * 1024;
+/** Writes wait for the check of new tables while so many memtables' worth of rows are in no checked one. */
+const UNCHECKED_BUFFERS_MAX = 4;
+/** The directories that this process has open: a second opening must not touch their files. */
+const openDirectories = new Set<string>();
 
 /**
  * Opens or creates the store in `directory`; the process must hold the lock of the data directory already.
  * What it then holds is a prefix of all batches ever written that includes everything before the last
- * finished `sync` or `close`, also after SIGKILL: what only LevelDB's log holds is dropped. Reads the index and
- * the filter of every table once. Rejects with a DiskError: ELOCKED, EIO when damaged, ENOSPC, EOTHER.
+ * finished `sync` or `close`, also after SIGKILL: what only LevelDB's log holds is dropped. Checks every
+ * block of every table. Rejects with a DiskError: ELOCKED, EIO when damaged, ENOSPC, EOTHER.
  */
 export async function openLevelStore(
   directory: string,
   options: Pick<LevelStoreOptions, 'disk' | 'path'> & Partial<LevelStoreOptions>,
 ): Promise<LevelStore> {
   const settings: LevelStoreOptions = { ...LEVEL_STORE_DEFAULTS, ...options };
-  const { disk, path } = settings;
-  for (const name of listLogs(settings).values()) disk.removeSync(`${path}/${name}`);
-  const database = await openLevel(directory, settings);
+  if (openDirectories.has(directory)) throw new DiskError('ELOCKED', `${directory} is open already`);
+  openDirectories.add(directory);
+  let reader: StoreReader | undefined;
+  let database: LevelDatabase | undefined;
   try {
-    const tables = liveTables(database);
+    const files = new StoreFiles(directory);
     const start = performance.now();
-    await checkTables(disk, path, tables);
-    return new LevelStore(database, settings, { tables: tables.length, ms: performance.now() - start });
+    const inspected = await inspect(files, settings.mends === true);
+    const { list, mended, lost } = inspected;
+    const checked = { tables: list.tables.length, ms: performance.now() - start, mended, lost };
+    for (const name of listLogs(settings).values()) settings.disk.removeSync(`${settings.path}/${name}`);
+    reader = new StoreReader(files, inspected, settings);
+    database = await openLevel(directory, { ...settings, cacheBytes: 0 });
+    await reader.begin();
+    return new LevelStore(database, reader, settings, checked);
   } catch (error) {
-    await database.close();
-    throw error;
+    openDirectories.delete(directory);
+    await database?.close();
+    await reader?.close(false);
+    throw asDamage(error);
   }
+}
+
+/** What LevelDB cannot read is damage, though it does not say where. */
+function asDamage(error: unknown): unknown {
+  return isCorruption(error) ? new StoreDamage('', toDiskError(error, 'LevelDB').message, error) : error;
 }
 
 /** Returns LevelDB's log files by their numbers, which only grow while a database is open. */
@@ -129,8 +112,8 @@ function listLogs(options: Pick<LevelStoreOptions, 'disk' | 'path'>): Map<number
   return logs;
 }
 
-/** The tables whose index and filter were read at the start, and how long that took. */
-export interface TableCheck {
+/** The tables that were checked at the start, how long that took, and what came of it. */
+export interface TableCheck extends Pick<Inspected, 'mended' | 'lost'> {
   readonly tables: number;
   readonly ms: number;
 }
@@ -141,6 +124,7 @@ export interface TableCheck {
  */
 export class LevelStore implements Store {
   readonly #database: LevelDatabase;
+  readonly #reader: StoreReader;
   readonly #options: LevelStoreOptions;
   /** Waiting writes and barriers in call order; `#first` is the next one to start. */
   #queue: (WriteJob | Barrier)[] = [];
@@ -153,7 +137,7 @@ export class LevelStore implements Store {
   #closing = false;
   #flushing = false;
   #flushWaiting: Callback[] = [];
-  readonly #clearing = new Set<Clearing>();
+  readonly #clearing = new Set<RowRange>();
   /** Ends with the removals so far: one at a time, so that the bounds of one are those of all. */
   #removals: Promise<void> = Promise.resolve();
   /** Asked for in this event. */
@@ -163,8 +147,9 @@ export class LevelStore implements Store {
   readonly checked: TableCheck;
 
   /** Takes over an open database; called by `openLevelStore`. */
-  constructor(database: LevelDatabase, options: LevelStoreOptions, checked: TableCheck) {
+  constructor(database: LevelDatabase, reader: StoreReader, options: LevelStoreOptions, checked: TableCheck) {
     this.#database = database;
+    this.#reader = reader;
     this.#options = options;
     this.checked = checked;
   }
@@ -183,39 +168,57 @@ export class LevelStore implements Store {
     queueMicrotask(() => {
       const reads = this.#reads;
       this.#reads = [];
-      // Several threads, since a cold row waits for the disk; few, since waking one costs more than a cached row.
-      const size = Math.max(READS_PER_THREAD_MIN, Math.ceil(reads.length / READ_THREADS_MAX));
-      for (let at = 0; at < reads.length; at += size) this.#getAll(reads.slice(at, at + size));
+      for (const read of reads) this.#answer(read);
     });
   }
 
-  #getAll(reads: readonly Read[]): void {
-    const single = ({ key, done }: Read): void => settle(this.#database.get(key), 'get', done);
-    if (reads.length === 1) return single(reads[0]!);
-    settle(this.#database.getMany(reads.map(({ key }) => key)), 'get', (error, values) => {
-      // It does not tell which of the rows could not be read.
-      if (error !== null) for (const read of reads) single(read);
-      else for (const [at, { done }] of reads.entries()) done(null, values![at]);
-    });
+  #answer({ key, done }: Read): void {
+    let value: ReturnType<StoreReader['get']>;
+    try {
+      value = this.#reader.get(key, false);
+    } catch (error) {
+      return done(toDiskError(error, 'get'));
+    }
+    if (value instanceof Promise) settle(value, 'get', done);
+    else done(null, value);
   }
 
   getSync(key: Uint8Array): Uint8Array | undefined {
-    try {
-      return this.#database.getSync(key);
-    } catch (error) {
-      throw toDiskError(error, 'getSync');
-    }
+    const value = this.#reader.get(key, true);
+    assert(!(value instanceof Promise), 'a blocking read ends within the call');
+    return value;
   }
 
   getMany(keys: readonly Uint8Array[], done: Callback<(Uint8Array | undefined)[]>): void {
-    settle(this.#database.getMany([...keys]), 'getMany', done);
+    settle(Promise.all(keys.map(async (key) => this.#reader.get(key, false))), 'getMany', done);
+  }
+
+  /** Reads a page after all finished writes. Rejects with DiskError. */
+  page(range: PageRange): Promise<Page> {
+    return this.#reader.page(range, this.#reader.recent.sequence);
+  }
+
+  /** Notes, durably, that `checked.lost` has been taken care of. Rejects with DiskError. */
+  forgetLost(): Promise<void> {
+    return this.#reader.tables.forgetLost();
   }
 
   openView(done: Callback<StoreView>): void {
     this.#enqueue(() => {
-      if (this.#closing) done(closedError());
-      // The snapshot is taken here and now, while no write is in flight.
-      else done(null, new LevelView(this.#database, this.#database.snapshot()));
+      if (this.#closing) return done(closedError());
+      // Both are taken here and now, while no write is in flight.
+      const snapshot = this.#database.snapshot();
+      const { sequence } = this.#reader.recent;
+      let isOpen = true;
+      done(null, {
+        read: (range, read) =>
+          settle(isOpen ? this.#reader.page(range, sequence) : Promise.reject(closedError()), 'read', read),
+        close: () => {
+          isOpen = false;
+          // Closing cannot fail (a list node is unlinked).
+          void snapshot.close();
+        },
+      });
     });
   }
 
@@ -244,9 +247,21 @@ export class LevelStore implements Store {
     // write.
     this.#enqueue(() =>
       this.sync((flushError) => {
-        settle(this.#database.close(), 'close', (error) => done(error ?? flushError));
+        settle(this.#close(), 'close', (error) => done(error ?? flushError));
       }),
     );
+  }
+
+  async #close(): Promise<void> {
+    let isFollowed = false;
+    try {
+      await this.#database.close();
+      await this.#reader.follow();
+      isFollowed = true;
+    } finally {
+      openDirectories.delete(this.#database.location);
+      await this.#reader.close(isFollowed);
+    }
   }
 
   /** Reads how loaded the store is. Cheap; not for every operation. */
@@ -263,7 +278,7 @@ export class LevelStore implements Store {
   /** Returns how much of a range the tables hold, about; what is in the memtable is left out. Rejects with DiskError. */
   async sizeOf(from: Uint8Array, to: Uint8Array): Promise<number> {
     if (this.#closing) throw closedError();
-    return this.#database.approximateSize(from, to);
+    return this.#reader.sizeOf({ from, to });
   }
 
   #enqueueWrite(batch: readonly StoreWrite[], done: Callback): void {
@@ -339,6 +354,8 @@ export class LevelStore implements Store {
    * operations does.
    */
   async #writeGroup(group: readonly WriteJob[]): Promise<void> {
+    const { recent } = this.#reader;
+    if (recent.bytes > UNCHECKED_BUFFERS_MAX * this.#options.writeBufferBytes) await this.#reader.follow();
     const chained = this.#database.batch();
     for (const { batch } of group) {
       for (const { key, value } of batch) {
@@ -346,20 +363,27 @@ export class LevelStore implements Store {
         else chained.put(key, value);
       }
     }
-    await chained.write();
+    await chained.write().catch((error: unknown) => this.#reader.fail(asDamage(error)));
+    for (const { batch } of group) recent.add(batch);
   }
 
-  #clear(range: Clearing): Promise<void> {
-    return new RangeRemoval(this.#database, this.#options, {
+  #clear(range: RowRange): Promise<void> {
+    return new RangeRemoval(this.#options, {
       isClosing: () => this.#closing,
-      remove: (keys) =>
-        new Promise((resolve, reject) => {
-          this.#enqueueWrite(
-            keys.map((key) => ({ key, value: null })),
-            (error) => (error === null ? resolve() : reject(error)),
-          );
-        }),
+      level0Files: () => readFigures(this.#database).level0Files,
+      sizeOf: (from, to) => this.sizeOf(from, to),
+      keys: async (from, to, rowsMax) =>
+        (await this.page({ from, to, rowsMax, bytesMax: SLICE_BYTES })).rows.map(({ key }) => key),
+      remove: (keys) => this.#remove(keys),
+      compact: (from, to) => this.#database.compactRange(from, to).then(() => this.#reader.follow()),
     }).run(range.from, range.to);
+  }
+
+  #remove(keys: readonly Uint8Array[]): Promise<void> {
+    const batch = keys.map((key) => ({ key, value: null }));
+    return new Promise((resolve, reject) => {
+      this.#enqueueWrite(batch, (error) => (error === null ? resolve() : reject(error)));
+    });
   }
 
   /**
@@ -393,11 +417,22 @@ export class LevelStore implements Store {
    */
   async #flush(): Promise<void> {
     if (this.#failure !== null) throw this.#failure;
-    if ((await this.#compactLogs()).length === 0) return;
-    const kept = await this.#alone(() => this.#compactLogs());
+    const { recent } = this.#reader;
+    const { sequence } = recent;
+    recent.endSlab();
+    const newest = Math.max(...listLogs(this.#options).keys());
+    let kept = await this.#compactLogs();
+    if (kept.length > 0) kept = await this.#alone(() => this.#compactLogs());
     if (kept.length > 0) {
+      // Only a write is told what a compaction has failed with, which may be damage.
+      if (!this.#closing) await this.#remove([BEYOND]);
       throw new DiskError('EIO', `the memtable was not flushed (log ${kept.join(', ')} is still needed)`);
     }
+    await this.#reader.follow();
+    const { log, manifest } = this.#reader.tables.set.list;
+    if (log <= newest)
+      this.#reader.fail(new StoreDamage(manifestName(manifest), 'it does not tell of a flush'));
+    recent.dropUpTo(sequence);
   }
 
   /** Asks for a flush; returns the logs of before that are still there. */
@@ -422,54 +457,6 @@ export class LevelStore implements Store {
           });
       });
     });
-  }
-}
-
-/** A LevelDB snapshot. */
-class LevelView implements StoreView {
-  readonly #database: LevelDatabase;
-  readonly #snapshot: ReturnType<LevelDatabase['snapshot']>;
-
-  constructor(database: LevelDatabase, snapshot: ReturnType<LevelDatabase['snapshot']>) {
-    this.#database = database;
-    this.#snapshot = snapshot;
-  }
-
-  read(range: PageRange, done: Callback<Page>): void {
-    settle(this.#read(range), 'read', done);
-  }
-
-  close(): void {
-    // Waits for reads that are under way; closing cannot fail (a list node is unlinked).
-    void this.#snapshot.close();
-  }
-
-  async #read({ from, to, bytesMax, rowsMax, reverse = false }: PageRange): Promise<Page> {
-    const iterator = this.#database.iterator({
-      gte: from,
-      lt: to,
-      reverse,
-      // One more than wanted tells whether there is more.
-      ...(rowsMax === undefined ? {} : { limit: rowsMax + 1 }),
-      snapshot: this.#snapshot,
-      highWaterMarkBytes: Math.max(4096, Math.min(bytesMax, READ_CHUNK_BYTES_MAX)),
-    });
-    try {
-      const rows: StoreRow[] = [];
-      let bytes = 0;
-      for (;;) {
-        const chunk = await iterator.nextv(READ_CHUNK_ROWS);
-        if (chunk.length === 0) return { rows, more: false };
-        for (const [key, value] of chunk) {
-          const isFull = bytes >= bytesMax || rows.length === rowsMax;
-          if (rows.length > 0 && isFull) return { rows, more: true };
-          rows.push({ key, value });
-          bytes += key.length + value.length;
-        }
-      }
-    } finally {
-      await iterator.close();
-    }
   }
 }
 

@@ -3,17 +3,13 @@
  * the node does is decided in `core/`; this file only puts the parts together.
  * INVARIANT: nothing is answered before the WAL's tail has been made durable again (`openWal` does that first).
  */
-import { randomBytes } from 'node:crypto';
-import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { DiskError } from '../common/disk.ts';
 import { FailStop, type RingkeepError } from '../common/errors.ts';
 import { hotFigures, hotJson } from '../common/hot.ts';
 import { createHttpServer, type HttpServer } from '../common/http.ts';
-import { isCorruption } from '../common/leveldb.ts';
 import * as limits from '../common/limits.ts';
 import { createLog, type Log } from '../common/log.ts';
-import { type DirectoryLock, lockDirectory, makeDataDirectory, NodeDisk } from '../common/node-disk.ts';
 import type { Topology } from '../common/topology.ts';
 import type { NodeStatus } from '../common/wire/admin-messages.ts';
 import { advertisedLoopback, checkOwnAddresses } from '../common/wire/advertised.ts';
@@ -23,8 +19,11 @@ import { makeHello } from '../common/wire/handshake.ts';
 import type { ControllerMessage, Heartbeat, Hello, Welcome } from '../common/wire/messages.ts';
 import { createServer, type WireServer } from '../common/wire/server.ts';
 import { NodeCore } from './core/node-core.ts';
-import { type Format, openFormat } from './format.ts';
-import { type LevelStore, openLevelStore } from './level-store.ts';
+import { DamageDesk } from './damage/damage-desk.ts';
+import { Findings } from './damage/findings.ts';
+import { keepOpen, type Opening, type RunningNode } from './damage/reopening.ts';
+import { NodeDirectory, randomId } from './directory.ts';
+import type { Format } from './format.ts';
 import { coreOptions, type NodeOptions } from './options.ts';
 import { ControllerLinks } from './shell/controllers.ts';
 import { Engine } from './shell/engine.ts';
@@ -32,22 +31,11 @@ import { NodeMetrics } from './shell/node-metrics.ts';
 import { PeerLinks } from './shell/peers.ts';
 import { ReplicaWatch } from './shell/replica-watch.ts';
 import { adminService, hotOf, Sessions, TopologyWatchers } from './shell/services.ts';
-import { readTopology, TopologyFile } from './shell/topology-file.ts';
+import { TopologyFile } from './shell/topology-file.ts';
 import { type StorageFigures, storageFigures } from './storage-figures.ts';
-import { type OpenedWal, openWal } from './wal/wal.ts';
+import type { StoreDamage } from './store/files.ts';
 
-/** A running node. */
-export interface RunningNode {
-  readonly id: string;
-  /** HOST:PORT for nodes and routers. */
-  readonly address: string;
-  readonly clientAddress: string;
-  readonly httpAddress: string | null;
-  /** Hands leaderships over, at most for `graceMs`, then closes everything. Idempotent. */
-  stop(graceMs?: number): Promise<void>;
-  /** Resolves when the node has failed and must not go on: the process should exit and recover. */
-  readonly failed: Promise<Error>;
-}
+export type { RunningNode };
 
 const SPACE_CHECK_MS = 500;
 /** Between two looks at how large replicas are. */
@@ -56,20 +44,14 @@ const DRAIN_POLL_MS = 20;
 /** Longest wait for commits and answers at the end, also when the grace was used up by waiting for a successor. */
 const SETTLE_MS = 500;
 
-function randomId(): string {
-  return randomBytes(8).toString('hex');
-}
-
 class NodeShell {
   readonly options: NodeOptions;
   readonly log: Log;
   private readonly connector: Connector = grpcConnector;
-  private lock!: DirectoryLock;
-  private disk!: NodeDisk;
-  private format!: Format;
-  private store!: LevelStore;
+  private readonly findings: Findings;
+  private readonly directory: NodeDirectory;
+  private desk!: DamageDesk;
   private watch!: ReplicaWatch;
-  private opened!: OpenedWal;
   private engine!: Engine;
   private server!: WireServer;
   private http: HttpServer | null = null;
@@ -86,22 +68,27 @@ class NodeShell {
   private stopping: Promise<void> | null = null;
   private fail!: (error: Error) => void;
   readonly failed: Promise<Error>;
+  private isSilent = false;
+  private reopen!: (damage: Error) => void;
+  private readonly damaged: Promise<Error>;
 
-  constructor(options: NodeOptions) {
+  constructor(options: NodeOptions, log: Log, findings: Findings) {
     this.options = options;
-    this.log = (
-      options.log ??
-      createLog({ process: 'node', ...(options.logLevel === undefined ? {} : { level: options.logLevel }) })
-    ).with({ node: options.id });
+    this.log = log;
+    this.findings = findings;
+    this.directory = new NodeDirectory(options, log, findings);
     this.failed = new Promise((resolve) => {
       this.fail = resolve;
     });
+    this.damaged = new Promise((resolve) => {
+      this.reopen = resolve;
+    });
   }
 
-  async start(): Promise<RunningNode> {
-    await this.openDirectory();
+  async start(hopeless: StoreDamage | null): Promise<Opening> {
+    await this.directory.open(hopeless, (damage) => this.metDamage(damage));
     this.makeEngine();
-    this.recover();
+    await this.recover();
     await this.listen();
     for (const address of advertisedLoopback(this.options))
       this.log.warn('loopback_advertised', { address, listen: this.options.listen });
@@ -112,8 +99,8 @@ class NodeShell {
       incarnation: this.format.incarnation,
       protocol: this.protocolMax,
       replicas: this.engine.core.replicas.byPartition.size,
-      tables: this.store.checked.tables,
-      table_check_ms: Math.round(this.store.checked.ms),
+      tables: this.directory.store.checked.tables,
+      table_check_ms: Math.round(this.directory.store.checked.ms),
       pid: process.pid,
     });
     return {
@@ -126,7 +113,14 @@ class NodeShell {
         return this.stopping;
       },
       failed: this.failed,
+      listen: this.server.address,
+      hasMended: this.directory.mended.length > 0,
+      damaged: this.damaged,
     };
+  }
+
+  private get format(): Format {
+    return this.directory.format;
   }
 
   private get address(): string {
@@ -143,20 +137,10 @@ class NodeShell {
 
   // ---------------------------------------------------------------- start
 
-  private async openDirectory(): Promise<void> {
-    const { dataDirectory, id } = this.options;
-    makeDataDirectory(dataDirectory);
-    this.lock = await lockDirectory(dataDirectory);
-    this.disk = new NodeDisk(dataDirectory);
-    this.format = openFormat(this.disk, { nodeId: id, newId: randomId });
-    this.disk.makeDirectorySync('store');
-    this.store = await openLevelStore(join(dataDirectory, 'store'), { disk: this.disk, path: 'store' });
-  }
-
   private makeEngine(): void {
     const { options, format } = this;
     const core = new NodeCore(coreOptions(options, format));
-    this.engine = new Engine(core, this.store, {
+    this.engine = new Engine(core, this.directory.store, {
       sendPeers: (node, messages) => this.peers.send(node, messages),
       sendController: (part) => this.controllers?.send(part),
       reply: (connection, replies) => this.sessions.reply(connection, replies),
@@ -165,6 +149,8 @@ class NodeShell {
         const { level, event: name, ...fields } = event;
         this.log[level](name, fields as Record<string, string | number>);
         this.metrics.event(event);
+        if (name === 'replica_damaged' && this.desk.noteDamaged(event))
+          this.metDamage(new Error(String(event.reason)));
       },
       failed: (error) => this.failStop(error),
     });
@@ -173,9 +159,11 @@ class NodeShell {
       () => this.figures(),
       () => this.storage(),
     );
+    this.desk = new DamageDesk(this.engine, this.directory, this.findings);
+    this.findings.register(this.metrics.registry, () => this.desk.report());
     this.sessions = new Sessions(this.engine, (replies) => this.metrics.replied(replies));
     this.watchers = new TopologyWatchers(() => core.topology());
-    this.topologyFile = new TopologyFile(this.disk, (error) =>
+    this.topologyFile = new TopologyFile(this.directory.disk, (error) =>
       this.log.warn('topology_not_saved', { error }),
     );
   }
@@ -183,48 +171,39 @@ class NodeShell {
   /** An end without a good-bye: what was acknowledged is on disk, everything else is for recovery. */
   private failStop(error: Error): void {
     this.log.fatal('node_failed', { error });
-    this.condemnIfCorrupt(error);
-    for (const timer of this.timers) clearInterval(timer);
-    this.controllers?.stop();
-    this.peers?.stop();
+    this.fallSilent();
     this.fail(error);
   }
 
-  /** What compactions cannot read they meet again at every start: the node would end again and again, and lead in between. */
-  private condemnIfCorrupt(error: Error): void {
-    if (!isCorruption(error)) return;
-    try {
-      this.format.condemn(`the store is damaged: ${error.message}`);
-    } catch (cause) {
-      // It is found out again at the next start.
-      if (cause instanceof Error) this.log.error('damage_not_noted', { error: cause });
-    }
+  /** Nothing more is answered from these files before they have been opened again, which mends them. */
+  private metDamage(damage: Error): void {
+    if (this.isSilent) return;
+    this.log.warn('node_reopening', { reason: damage.message });
+    this.fallSilent();
+    this.reopen(damage);
   }
 
-  private recover(): void {
-    const { walSegmentBytes } = this.options;
-    this.opened = openWal({
-      disk: this.disk,
-      directory: 'wal',
-      found: (lastLsn) => this.format.noteLogEnd(lastLsn),
-      schedule: (delayMs, run) => {
-        setTimeout(run, delayMs).unref();
+  private fallSilent(): void {
+    this.isSilent = true;
+    this.engine.stop();
+    for (const timer of this.timers) clearInterval(timer);
+    this.controllers?.stop();
+    this.peers?.stop();
+  }
+
+  private async recover(): Promise<void> {
+    await this.directory.recover(this.engine.core.options, {
+      durable: (lsn) => this.engine.run((core) => core.durable(lsn)),
+      full: (full) => {
+        this.walFull = full;
+        this.tellDiskFull();
       },
-      listener: {
-        durable: (lsn) => this.engine.run((core) => core.durable(lsn)),
-        full: (full) => {
-          this.walFull = full;
-          this.tellDiskFull();
-        },
-        failed: (error) => this.engine.fail(new FailStop('the WAL cannot be made durable', error)),
-      },
-      options: walSegmentBytes === undefined ? {} : { segmentBytes: walSegmentBytes },
+      failed: (error) => this.engine.fail(new FailStop('the WAL cannot be made durable', error)),
     });
-    const { wal, replicas, entries, lastLsn, problems } = this.opened;
-    for (const problem of problems) this.log.warn('wal_problem', { problem });
+    const { opened, store, topology } = this.directory;
+    const { wal, replicas, entries, lastLsn } = opened;
     this.engine.attachWal(wal);
-    const topology = readTopology(this.disk);
-    this.engine.run((core) => core.restore({ replicas, entries, store: this.store, lastLsn, topology }));
+    this.engine.run((core) => core.restore({ replicas, entries, store, lastLsn, topology }));
   }
 
   private async listen(): Promise<void> {
@@ -251,9 +230,9 @@ class NodeShell {
         replication: this.peers.service,
         admin: adminService(
           this.engine,
-          this.store,
+          this.directory.store,
           () => this.status(),
-          () => ({ ...this.figures(), storage: this.storage() }),
+          () => ({ ...this.figures(), storage: this.storage(), damage: this.desk.report() }),
         ),
       },
     });
@@ -272,7 +251,7 @@ class NodeShell {
     const topology = this.engine.core.topology();
     if (topology !== null) this.peers.follow(topology.nodes);
     this.watch = new ReplicaWatch(
-      this.store,
+      this.directory.store,
       () => this.engine.core.replicas.byPartition.values(),
       (replica, bytes) => {
         replica.rowsBytes = bytes;
@@ -292,7 +271,7 @@ class NodeShell {
             pid: process.pid,
             admittedBoot: this.format.admittedBoot,
             runs: this.format.runs,
-            durableLsn: this.format.toldLogEnd(this.opened.wal.durableLsn()),
+            durableLsn: this.format.toldLogEnd(this.directory.opened.wal.durableLsn()),
             joins: this.options.joins ?? false,
           },
           reports: this.engine.core.openingReports(),
@@ -336,14 +315,14 @@ class NodeShell {
 
   private heartbeat(sequence: number): Heartbeat {
     const { diskBytes, diskFull, draining } = this.status();
-    const durableLsn = this.format.toldLogEnd(this.opened.wal.durableLsn());
+    const durableLsn = this.format.toldLogEnd(this.directory.opened.wal.durableLsn());
     const { full } = this.engine.core.room;
     const figures = this.watch.news();
     return { sequence, draining, diskBytes, diskFull: diskFull || full, durableLsn, figures };
   }
 
   private status(): NodeStatus {
-    const diskBytes = this.opened.wal.bytes() + this.store.stats().tableBytes;
+    const diskBytes = this.directory.opened.wal.bytes() + this.directory.store.stats().tableBytes;
     return { id: this.options.id, diskBytes, diskFull: this.engine.core.diskFull, draining: this.draining };
   }
 
@@ -352,8 +331,8 @@ class NodeShell {
     return {
       ...core.figures(),
       protocol: this.protocolMax,
-      walBytes: this.opened.wal.bytes(),
-      clearing: this.store.clearing,
+      walBytes: this.directory.opened.wal.bytes(),
+      clearing: this.directory.store.clearing,
       sessions: this.sessions.count,
       peers: this.peers.connected,
       controllerAttached: this.controllers?.attached ?? false,
@@ -361,7 +340,11 @@ class NodeShell {
   }
 
   private storage(): StorageFigures {
-    return storageFigures(this.engine.core.clientBytes, this.opened.wal.writtenBytes(), this.store.stats());
+    return storageFigures(
+      this.engine.core.clientBytes,
+      this.directory.opened.wal.writtenBytes(),
+      this.directory.store.stats(),
+    );
   }
 
   private welcomed(welcome: Welcome): boolean {
@@ -425,10 +408,11 @@ class NodeShell {
 
   private checkSpace(): void {
     const reserve = this.options.diskReserveBytes ?? limits.DISK_RESERVE_BYTES;
-    const free = this.disk.freeBytesSync();
+    const free = this.directory.disk.freeBytesSync();
     this.spaceLow = free < reserve;
     this.tellDiskFull();
-    const { wal } = this.opened;
+    if (this.controllers?.attached === true) this.desk.makeRoom();
+    const { wal } = this.directory.opened;
     this.engine.run((core) => {
       core.diskSpace(free);
       core.walSize(wal.bytes(), wal.writtenBytes(), (partition) => wal.firstIndex(partition));
@@ -457,8 +441,7 @@ class NodeShell {
     return led.size > 0 || core.handOverCount() > 0;
   }
 
-  private async stop(graceMs: number): Promise<void> {
-    const until = Date.now() + graceMs;
+  private async drain(until: number): Promise<void> {
     this.draining = true;
     this.log.info('node_stopping', { leaders: this.engine.core.leaderCount() });
     this.engine.run((core) => core.drain());
@@ -472,17 +455,17 @@ class NodeShell {
     this.engine.run((running) => running.pauseLeaderships());
     const settleUntil = Date.now() + SETTLE_MS;
     while (!core.settled && Date.now() < settleUntil) await delay(DRAIN_POLL_MS);
+  }
+
+  private async stop(graceMs: number): Promise<void> {
+    const until = Date.now() + graceMs;
+    if (!this.isSilent) await this.drain(until);
     this.server.setServing(false);
     await this.server.stop(Math.max(0, Math.min(500, until - Date.now())));
-    for (const timer of this.timers) clearInterval(timer);
-    this.controllers?.stop();
-    this.peers.stop();
+    this.fallSilent();
     this.topologyFile.close();
     await this.http?.stop();
-    this.engine.stop();
-    await new Promise<void>((resolve) => this.opened.wal.close(() => resolve()));
-    await new Promise<void>((resolve) => this.store.close(() => resolve()));
-    await this.lock.release();
+    await this.directory.close();
     this.log.info('node_stopped');
   }
 }
@@ -493,5 +476,8 @@ class NodeShell {
  */
 export async function startNode(options: NodeOptions): Promise<RunningNode> {
   checkOwnAddresses(options, true);
-  return new NodeShell(options).start();
+  const level = options.logLevel === undefined ? {} : { level: options.logLevel };
+  const log = (options.log ?? createLog({ process: 'node', ...level })).with({ node: options.id });
+  const findings = new Findings(log);
+  return keepOpen(options, (again, hopeless) => new NodeShell(again, log, findings).start(hopeless));
 }

@@ -35,6 +35,8 @@ export interface NodeOptions {
   /** Time between two scrubs of a partition. */
   readonly scrubIntervalMs?: number;
   readonly scrubBytesPerSecond?: number;
+  /** Pause between two checks of all files of the store. */
+  readonly tableCheckIntervalMs?: number;
   /** Reads per second of one key from which on it is salted; 0: never by itself. */
   readonly saltReadsPerSecond?: number;
   /** The highest protocol version to speak, for rolling upgrades; default: PROTOCOL_MAX. */

@@ -6,7 +6,7 @@
  * What an open view still shows keeps its space: it comes back by LevelDB's own compactions, or after the next start.
  */
 import { DiskError } from '../common/disk.ts';
-import { type LevelDatabase, readFigures } from '../common/leveldb.ts';
+import { keyAfter } from './store.ts';
 
 /** How fast; see `LEVEL_STORE_DEFAULTS`. */
 export interface RemovalOptions {
@@ -21,6 +21,12 @@ export interface RemovalOptions {
 /** What the store does for it. */
 export interface RemovalHost {
   isClosing(): boolean;
+  level0Files(): number;
+  /** What the tables hold of a range, about, bytes. */
+  sizeOf(from: Uint8Array, to: Uint8Array): Promise<number>;
+  /** The first keys of a range, so many at most. */
+  keys(from: Uint8Array, to: Uint8Array, rowsMax: number): Promise<Uint8Array[]>;
+  compact(from: Uint8Array, to: Uint8Array): Promise<void>;
   /** Deletes rows, behind all earlier writes. Rejects with DiskError. */
   remove(keys: readonly Uint8Array[]): Promise<void>;
 }
@@ -39,15 +45,13 @@ const CUT_STEPS_MAX = 1_000;
 
 /** One range on its way out. */
 export class RangeRemoval {
-  readonly #database: LevelDatabase;
   readonly #options: RemovalOptions;
   readonly #host: RemovalHost;
   /** Where what is removed and not given back yet begins, and how much of it there was, bytes. */
   #owedFrom: Uint8Array = new Uint8Array(0);
   #owedBytes = 0;
 
-  constructor(database: LevelDatabase, options: RemovalOptions, host: RemovalHost) {
-    this.#database = database;
+  constructor(options: RemovalOptions, host: RemovalHost) {
     this.#options = options;
     this.#host = host;
   }
@@ -60,7 +64,7 @@ export class RangeRemoval {
       const began = performance.now();
       const end = await this.#endOfPart(cursor, to);
       // Asked for before its rows are gone.
-      const bytes = await this.#database.approximateSize(cursor, end);
+      const bytes = await this.#host.sizeOf(cursor, end);
       await this.#removeRows(cursor, end);
       await this.#reclaim(end, bytes, end === to);
       const due = (bytes * 1_000) / this.#options.clearBytesPerSecond;
@@ -72,13 +76,13 @@ export class RangeRemoval {
   /** Where a part ends that begins here: the tables hold about `reclaimBytes` of it, or less up to the end of the range. */
   async #endOfPart(from: Uint8Array, to: Uint8Array): Promise<Uint8Array> {
     const { reclaimBytes } = this.#options;
-    if ((await this.#database.approximateSize(from, to)) <= reclaimBytes) return to;
+    if ((await this.#host.sizeOf(from, to)) <= reclaimBytes) return to;
     let low = from;
     let high = to;
     for (let step = 0; step < CUT_STEPS_MAX; step++) {
       const middle = middleOf(low, high);
       if (middle === null) break;
-      const bytes = await this.#database.approximateSize(from, middle);
+      const bytes = await this.#host.sizeOf(from, middle);
       if (bytes > reclaimBytes) high = middle;
       else if (bytes >= reclaimBytes / 4) return middle;
       else low = middle;
@@ -93,8 +97,7 @@ export class RangeRemoval {
       const last = await this.#slice(cursor, to);
       if (last === null) return;
       // On from behind the last one, so that the tombstones are not walked over again.
-      cursor = new Uint8Array(last.length + 1);
-      cursor.set(last);
+      cursor = keyAfter(last);
       await pause(this.#options.clearPauseMs);
     }
   }
@@ -102,14 +105,14 @@ export class RangeRemoval {
   /** Waits while LevelDB has as much to do as it may. */
   async #turn(): Promise<void> {
     const { clearLevel0FilesMax, clearPauseMs } = this.#options;
-    while (!this.#host.isClosing() && readFigures(this.#database).level0Files >= clearLevel0FilesMax)
+    while (!this.#host.isClosing() && this.#host.level0Files() >= clearLevel0FilesMax)
       await pause(clearPauseMs);
     if (this.#host.isClosing()) throw closedError();
   }
 
   /** Removes some rows; returns the key of the last one, null: there are none. */
   async #slice(from: Uint8Array, to: Uint8Array): Promise<Uint8Array | null> {
-    const keys = await this.#database.keys({ gte: from, lt: to, limit: this.#options.clearRowsMax }).all();
+    const keys = await this.#host.keys(from, to, this.#options.clearRowsMax);
     const last = keys.at(-1);
     if (last === undefined) return null;
     await this.#host.remove(keys);
@@ -123,7 +126,7 @@ export class RangeRemoval {
     if (this.#owedBytes < (isLast ? reclaimBytesMin : reclaimBytes / 4)) return;
     await this.#turn();
     const began = performance.now();
-    await this.#database.compactRange(this.#owedFrom, to);
+    await this.#host.compact(this.#owedFrom, to);
     this.#owedFrom = to;
     this.#owedBytes = 0;
     await pause(3 * (performance.now() - began));

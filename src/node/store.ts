@@ -7,6 +7,7 @@
  * crash, be it of the process alone, the store holds a prefix of the batches that includes everything before
  * the last finished `sync`.
  * INVARIANT: after a failed write every later one fails too, until the store is opened again.
+ * INVARIANT: a read that needs damaged bytes fails with EIO; it never shows another row, an earlier one, or none.
  */
 import type { Callback } from '../common/disk.ts';
 
@@ -21,10 +22,24 @@ export interface StoreRow {
   readonly value: Uint8Array;
 }
 
-/** Rows with `from <= key < to`, until about `bytesMax` bytes (at least one row), or `rowsMax` rows. */
-export interface PageRange {
+/** Rows with `from <= key < to`. */
+export interface RowRange {
   readonly from: Uint8Array;
   readonly to: Uint8Array;
+}
+
+/** Returns the first key behind `key`. */
+export function keyAfter(key: Uint8Array): Uint8Array {
+  return Buffer.concat([key], key.length + 1);
+}
+
+/** Tells whether two ranges have a key in common. */
+export function overlap(one: RowRange, other: RowRange): boolean {
+  return Buffer.compare(one.from, other.to) < 0 && Buffer.compare(other.from, one.to) < 0;
+}
+
+/** The rows of a range, until about `bytesMax` bytes (at least one row), or `rowsMax` rows. */
+export interface PageRange extends RowRange {
   readonly bytesMax: number;
   /** From 1; absent: as many as fit. */
   readonly rowsMax?: number;

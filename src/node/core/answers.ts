@@ -3,6 +3,7 @@ import type { DiskError } from '../../common/disk.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { CODEC_COUNTER } from '../../common/text.ts';
 import type { StoredValue } from './layout.ts';
+import { LostKeyError, lostRefusal } from './lost-keys.ts';
 
 /** The bytes and codec that a reader is shown. */
 export function shown(stored: StoredValue): { value: Uint8Array; codec: number } {
@@ -18,6 +19,7 @@ export function damagedRead(partition: number): RingkeepError {
 
 /** Only EIO says that bytes are bad; anything else is this node's trouble of the moment. */
 export function failedRead(partition: number, error: DiskError | null): RingkeepError {
+  if (error instanceof LostKeyError) return lostRefusal(partition);
   if (error?.code === 'EIO') return damagedRead(partition);
   const message = 'the store cannot be read now';
   return new RingkeepError('UNAVAILABLE', message, 'not_applied', { partition, retryAfterMs: 20 });

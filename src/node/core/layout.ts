@@ -1,6 +1,6 @@
 /**
- * How a node's replicas lie in the one ordered store: keys and values as bytes, with our own CRC on every value, since
- * LevelDB does not check its own. Pure: the store itself is `store.ts`.
+ * How a node's replicas lie in the one ordered store: keys and values as bytes, with our own CRC on every value, which
+ * goes with it through memory and snapshots. Pure: the store itself is `store.ts`.
  *
  *   key     u32 BE partition | u32 BE generation | u8 table | row key
  *   tables  1 values    row key = user key: u8 keyspace length, keyspace, key; behind all of these, from 0xff on, records of
@@ -80,6 +80,11 @@ export function storeKey(partition: number, generation: number, table: number, r
 /** The part of a store key behind partition and generation: table and row key. What a snapshot carries. */
 export function relativeKey(key: Uint8Array): Uint8Array {
   return key.subarray(8);
+}
+
+/** The copy of its partition that a store key belongs to. */
+export function generationOf(key: Uint8Array): number {
+  return asBuffer(key).readUInt32BE(4);
 }
 
 /** Puts a relative key under another partition copy. */
@@ -181,6 +186,11 @@ export function decodeValue(row: Uint8Array, bytes: Uint8Array): StoredValue {
     expiresAt: readU64(buffer, 24),
     value: buffer.subarray(VALUE_HEADER_BYTES),
   };
+}
+
+/** The version of an encoded value, not verified. */
+export function versionOf(bytes: Uint8Array): number {
+  return bytes.byteLength < VALUE_HEADER_BYTES ? 0 : readU64(asBuffer(bytes), 8);
 }
 
 const ZERO_CRC = Buffer.alloc(4);

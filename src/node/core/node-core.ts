@@ -47,7 +47,7 @@ import { WatchLoad } from './watch-load.ts';
 import { weigh } from './weights.ts';
 
 /** Generations of one process run: boot * this + a counter, as a u32: 262,144 boots. Every snapshot attempt takes one. */
-const GENERATIONS_PER_BOOT = 16_384;
+export const GENERATIONS_PER_BOOT = 16_384;
 const REPORT_MS = 1_000;
 /** All that a node decides; see `NodeCoreEvents` for its events. */
 export class NodeCore implements NodeCoreEvents, Host {

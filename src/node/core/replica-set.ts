@@ -37,6 +37,18 @@ import { type SessionLimits, Sessions, sessionLimits } from './sessions.ts';
 
 const BLANK: AppliedMark = { index: 0, epoch: 0, logTime: 0 };
 
+/** Returns the state before the first entry. */
+export function blankState(limits: SessionLimits): MachineState {
+  const tables = { epochs: new EpochStarts(), salts: new SaltSets(), outcomes: new Outcomes(0, null) };
+  return { mark: BLANK, sessions: new Sessions(limits), ...tables, checkpointIndex: 0 };
+}
+
+/** Returns the durable state of a replica that has promised nothing. */
+export function blankMeta(replica: string, generation: number): ReplicaMeta {
+  const promise = { promiseEpoch: 0, reservationId: '', configuration: 0, voters: [], previousVoters: [] };
+  return { replica, ...promise, generation, baseIndex: 0, baseEpoch: 0, damaged: false };
+}
+
 /** The replicas of one node by partition. */
 export class ReplicaSet {
   readonly byPartition = new Map<number, Replica>();
@@ -60,7 +72,7 @@ export class ReplicaSet {
   restore(recovered: RecoveredReplica, input: RestoreInput): void {
     const { partition, meta } = recovered;
     let damage = recovered.damage;
-    let state = this.blank();
+    let state = blankState(this.limits());
     try {
       state = this.readState(partition, meta, input);
     } catch (error) {
@@ -103,13 +115,6 @@ export class ReplicaSet {
     return sessionLimits(this.host.options);
   }
 
-  /** The state before the first entry. */
-  private blank(): MachineState {
-    const sessions = new Sessions(this.limits());
-    const tables = { epochs: new EpochStarts(), salts: new SaltSets(), outcomes: new Outcomes(0, null) };
-    return { mark: BLANK, sessions, ...tables, checkpointIndex: 0 };
-  }
-
   /** What the store has applied of a copy. Throws `DamagedRowError`. */
   private readState(partition: number, meta: ReplicaMeta, input: RestoreInput): MachineState {
     const rowOf = (table: number): Buffer | null => {
@@ -141,7 +146,11 @@ export class ReplicaSet {
     const start = { baseIndex: lastIndex, baseEpoch: 0, lastIndex, commitIndex: lastIndex, logTime: 0 };
     const log = new ReplicaLog(partition, (record) => this.host.appendWal(record), start, []);
     const mark = { ...BLANK, index: lastIndex };
-    const replica = this.add(partition, meta, log, { ...this.blank(), mark, checkpointIndex: lastIndex });
+    const replica = this.add(partition, meta, log, {
+      ...blankState(this.limits()),
+      mark,
+      checkpointIndex: lastIndex,
+    });
     // The WAL has marked what it found damaged itself; that is told here like all other damage.
     if (replica.usable) replica.markDamaged(reason);
     else this.host.event({ level: 'error', event: 'replica_damaged', partition, reason });
@@ -238,21 +247,10 @@ export class ReplicaSet {
   private create(record: PartitionRecord, id: string): void {
     const { partition } = record;
     this.created.add(id);
-    const meta: ReplicaMeta = {
-      replica: id,
-      promiseEpoch: 0,
-      reservationId: '',
-      configuration: 0,
-      voters: [],
-      previousVoters: [],
-      generation: this.host.nextGeneration(),
-      baseIndex: 0,
-      baseEpoch: 0,
-      damaged: false,
-    };
+    const meta = blankMeta(id, this.host.nextGeneration());
     const start = { baseIndex: 0, baseEpoch: 0, lastIndex: 0, commitIndex: 0, logTime: 0 };
     const log = new ReplicaLog(partition, (wal) => this.host.appendWal(wal), start, []);
-    const replica = this.add(partition, meta, log, this.blank());
+    const replica = this.add(partition, meta, log, blankState(this.limits()));
     replica.setMeta(meta);
     this.host.event({ level: 'info', event: 'replica_created', partition, replica: id });
     replica.onRecord(record);
@@ -307,7 +305,7 @@ function restoreProblem(
 }
 
 /** Repeats the deduplication effects of entries that the store has applied since the table was written. */
-function replaySessions(
+export function replaySessions(
   sessions: Sessions,
   entries: Iterable<{ index: number; payload: Uint8Array }>,
   appliedIndex: number,

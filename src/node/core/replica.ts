@@ -18,6 +18,7 @@ import { storeRange } from './layout.ts';
 import { Leadership } from './leadership.ts';
 import { LocalReads } from './local-reads.ts';
 import type { ReplicaLog } from './log.ts';
+import { unlessLost } from './lost-keys.ts';
 import { Machine, type MachineHooks } from './machine.ts';
 import { PendingKeys } from './pending-keys.ts';
 import { QuorumReads } from './quorum-reads.ts';
@@ -107,7 +108,7 @@ export class Replica {
     const { host, partition } = this;
     return {
       store: (effect) => host.store(effect),
-      read: (read, wanted) => host.read(read, wanted),
+      read: (read, wanted) => host.read(wanted ? unlessLost(this.meta, read) : read, wanted),
       decided: (entry, result) => {
         this.leadership?.decided(entry, result);
         if (entry.command.kind === 'scrub') this.scrubs.start(entry.index);

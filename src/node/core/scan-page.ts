@@ -23,6 +23,7 @@ import {
   userKey,
 } from './layout.ts';
 import type { Leadership } from './leadership.ts';
+import { hasLostKeys, lostRefusal } from './lost-keys.ts';
 import type { ReadViews, StateView } from './read-views.ts';
 
 /** Bytes of a scan's page. */
@@ -139,6 +140,8 @@ function readPage(
     const lastKey = last === undefined ? NO_BYTES : relativeKey(last.key).subarray(1);
     const next = reverse ? lastKey : Buffer.concat([lastKey, Buffer.of(0)]);
     const cursor = page.more ? next : NO_BYTES;
+    const passed = !page.more ? { from, to } : reverse ? { from: next, to } : { from, to: next };
+    if (hasLostKeys(replica.meta, passed)) return done(lostRefusal(partition), null);
     const count = content === 'SCAN_COUNT' ? rows.length : 0;
     done(null, { rows: count > 0 ? [] : rows, cursor, index, count });
   };

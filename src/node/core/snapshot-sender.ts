@@ -91,7 +91,9 @@ export class SnapshotSender {
 
   /** Opens the view and offers it. */
   start(): void {
-    const { machine } = this.leadership.replica;
+    const { machine, meta } = this.leadership.replica;
+    // The receiver would call lost keys absent. It is tried again, and goes once they are given up.
+    if (meta.lost !== undefined) return;
     this.generation = machine.generation;
     machine.openView(true, (error, mark, view) => {
       if (error !== null || view === undefined) {

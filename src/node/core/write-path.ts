@@ -20,6 +20,7 @@ import { isBlind } from './execute.ts';
 import type { RequestHandle } from './host.ts';
 import type { Leadership } from './leadership.ts';
 import { entryOf } from './log.ts';
+import { lostRefusal, needsLostKey } from './lost-keys.ts';
 import type { ItemResult, WriteResult } from './result.ts';
 
 interface Waiter {
@@ -137,6 +138,10 @@ export class WritePath {
     if (found.kind === 'expired') {
       return this.refuse(handle, 'SESSION_EXPIRED', 'the deduplication window of this request has passed');
     }
+    if (id.sessionTime <= (replica.meta.forgotAt ?? -1)) {
+      return this.refuse(handle, 'SESSION_EXPIRED', 'what was known of this session was lost by damage');
+    }
+    if (needsLostKey(replica.meta, command)) return host.fail(handle, lostRefusal(replica.partition));
     if (found.kind === 'full' || this.mayLackRoom(id.client)) {
       return this.refuse(handle, 'OVERLOADED', 'no room for further client sessions', 1_000);
     }

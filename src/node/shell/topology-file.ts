@@ -11,7 +11,8 @@ import { crc32c } from '../../common/crc32c.ts';
 import { type Disk, DiskError } from '../../common/disk.ts';
 import type { Topology } from '../../common/topology.ts';
 
-const NAME = 'TOPOLOGY';
+/** Its name in the directory. */
+export const TOPOLOGY_NAME = 'TOPOLOGY';
 const TEMPORARY = 'TOPOLOGY.tmp';
 /** From the end of one write to the next one at least, ms: moves bring a topology at every step, and renaming blocks. */
 const PAUSE_MS = 500;
@@ -19,9 +20,9 @@ const packr = new Packr({ useRecords: false, copyBuffers: true, moreTypes: false
 
 /** Reads the file; null when there is none that can be trusted. */
 export function readTopology(disk: Disk): Topology | null {
-  if (!disk.existsSync(NAME)) return null;
-  const bytes = asBuffer(disk.readSync(NAME));
-  if (bytes.byteLength < 4 || crc32c(bytes.subarray(4)) !== bytes.readUInt32LE(0)) return null;
+  if (!disk.existsSync(TOPOLOGY_NAME)) return null;
+  const bytes = asBuffer(disk.readSync(TOPOLOGY_NAME));
+  if (bytes.byteLength <= 4 || crc32c(bytes.subarray(4)) !== bytes.readUInt32LE(0)) return null;
   return packr.unpack(bytes.subarray(4)) as Topology;
 }
 
@@ -73,7 +74,7 @@ export class TopologyFile {
 
   private publish(): void {
     try {
-      this.disk.renameSync(TEMPORARY, NAME);
+      this.disk.renameSync(TEMPORARY, TOPOLOGY_NAME);
     } catch (error) {
       // A full directory must not end the node: the file is a convenience, and is written again with the next change.
       if (!(error instanceof DiskError)) throw error;

@@ -41,7 +41,7 @@ export interface SegmentState extends ListedSegment {
 }
 
 /** A recovered WAL directory. */
-export interface Recovered {
+export interface Recovered extends Pick<Replay, 'broken' | 'ends'> {
   readonly salt: Uint8Array;
   /** The last one is new, ends at `bytes` and takes the next records. */
   readonly segments: SegmentState[];
@@ -273,6 +273,8 @@ export function recover(
     })),
     logs,
     damage,
+    broken: replay.broken,
+    ends: replay.ends,
     lastLsn: replay.lastLsn,
     problems: replay.problems,
   };

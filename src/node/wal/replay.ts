@@ -60,6 +60,10 @@ export class Replay {
   readonly tracks = new Map<number, Track>();
   /** What was wrong, for the operator's log. */
   readonly problems: string[] = [];
+  /** After `finish`: the partitions of which records cannot be read, with the reason; not those that are only marked damaged. */
+  readonly broken = new Map<number, string>();
+  /** After `finish`: the last index that each log really had, where that is known; of a broken one, by a mark behind all its records. */
+  readonly ends = new Map<number, number>();
   lastLsn: number;
   readonly #firstLsn: number;
   readonly #provenLsn: number;
@@ -115,6 +119,8 @@ export class Replay {
     const nameless: number[] = [];
     for (const [partition, track] of this.tracks) {
       if (track.gapsCleared < this.#gaps.length) this.#damage(track, this.#gapReason(track));
+      if (track.damage === null) this.ends.set(partition, track.log.lastIndex);
+      else this.broken.set(partition, track.damage);
       if (track.log.meta?.damaged) track.damage ??= 'found damaged by an earlier recovery';
       if (track.log.meta !== null) continue;
       this.problems.push(
@@ -128,6 +134,7 @@ export class Replay {
 
   /** Declares every partition damaged. */
   damageAll(reason: string): void {
+    this.ends.clear();
     for (const track of this.tracks.values()) this.#damage(track, reason);
   }
 
@@ -149,6 +156,7 @@ export class Replay {
     const reason = `lsn ${this.lastLsn + 1} to ${last} unreadable (${where})`;
     this.problems.push(reason);
     this.#gaps.push(reason);
+    this.ends.clear();
     this.lastLsn = last;
   }
 
@@ -168,6 +176,7 @@ export class Replay {
    */
   #follow(header: RecordHeader): Track {
     const { partition, previousLsn, lsn } = header;
+    this.ends.delete(partition);
     let track = this.tracks.get(partition);
     if (track === undefined) {
       track = this.#newTrack(partition);
@@ -292,6 +301,8 @@ export class Replay {
       } else if (track.damage === null && log.lastIndex !== line.lastIndex) {
         this.#damage(track, `the log ends at ${log.lastIndex}, a mark says ${line.lastIndex}`);
       }
+      // The marks of a recovery that has found it broken tell only how far it could be read.
+      if (log.meta?.damaged !== true) this.ends.set(line.partition, line.lastIndex);
       log.lastLsn = line.lastLsn;
       track.gapsCleared = this.#gaps.length;
     }

@@ -6,6 +6,9 @@
 import type { DiskError } from '../../common/disk.ts';
 import type { Replica } from '../../common/topology.ts';
 
+/** User keys with `from <= key < to`, in hexadecimal digits (`core/lost-keys.ts`). */
+export type LostKeys = readonly [from: string, to: string];
+
 /** Durable state of a replica besides its log: identity, promise, the sets the promise was made for, snapshot base. */
 export interface ReplicaMeta {
   readonly replica: string;
@@ -23,6 +26,10 @@ export interface ReplicaMeta {
   readonly ledEpoch?: number;
   /** Found damaged: answers nothing, waits to be replaced. */
   readonly damaged: boolean;
+  /** Of a partition's only replica, after damage: what it does not know as of its base; absent: nothing. */
+  readonly lost?: readonly LostKeys[];
+  /** The same: the log time up to which it may have forgotten which requests have taken effect. */
+  readonly forgotAt?: number;
 }
 
 /** One record to append. `lsn`s are assigned in call order, from the last recovered one plus 1. */

@@ -50,7 +50,7 @@ export interface OpenWal {
 }
 
 /** An open WAL and what its recovery found. */
-export interface OpenedWal {
+export interface OpenedWal extends Pick<Recovered, 'broken' | 'ends'> {
   readonly wal: Wal;
   readonly replicas: readonly RecoveredReplica[];
   /** lsn of the last recovered record: the next append gets this plus 1. */
@@ -131,5 +131,6 @@ export function openWal(open: OpenWal): OpenedWal {
   const options = { ...WAL_DEFAULTS, ...open.options };
   const wal = new WalWriter(disk, directory, recovered, schedule, listener, options);
   const entries = entryReader(open, recovered);
-  return { wal, replicas, lastLsn: recovered.lastLsn, entries, problems: recovered.problems };
+  const { lastLsn, problems, broken, ends } = recovered;
+  return { wal, replicas, lastLsn, entries, problems, broken, ends };
 }

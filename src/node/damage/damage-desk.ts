@@ -1,0 +1,97 @@
+/** Damage while a node runs: what it tells of it, giving up lost keys, and the end of stores that were set aside. */
+import { setTimeout as delay } from 'node:timers/promises';
+import type { DamageReport } from '../../common/damage.ts';
+import { RingkeepError } from '../../common/errors.ts';
+import { TICK_MS } from '../../common/limits.ts';
+import type { CoreEvent } from '../core/effects.ts';
+import { shownLost } from '../core/lost-keys.ts';
+import type { NodeDirectory } from '../directory.ts';
+import type { Engine } from '../shell/engine.ts';
+import type { Findings } from './findings.ts';
+import { FATES, isAlone } from './verdicts.ts';
+
+/** Longest wait for the WAL when keys are given up. */
+const DURABLE_MS = 5_000;
+
+/** Of one opening of a node. */
+export class DamageDesk {
+  readonly #engine: Engine;
+  readonly #directory: NodeDirectory;
+  readonly #findings: Findings;
+
+  constructor(engine: Engine, directory: NodeDirectory, findings: Findings) {
+    this.#engine = engine;
+    this.#directory = directory;
+    this.#findings = findings;
+  }
+
+  report(): DamageReport {
+    const { replicas, options } = this.#engine.core;
+    const all = [...replicas.byPartition.values()];
+    const mending = all.filter(
+      ({ usable, isLearner, record }) =>
+        !usable || (isLearner && record?.voters.some(({ node }) => node === options.nodeId)),
+    );
+    return {
+      findings: this.#findings.newest,
+      mending: mending.map(({ partition }) => partition).sort((a, b) => a - b),
+      lost: all.flatMap(({ partition, meta }) => shownLost(partition, meta)),
+      setAside: this.#directory.setAside(),
+    };
+  }
+
+  /** Takes note of a replica that the core has given up. Returns whether it is an only one, which the next opening salvages. */
+  noteDamaged({ partition = 0, reason }: CoreEvent): boolean {
+    const { core } = this.#engine;
+    const meta = core.replicas.byPartition.get(partition)?.meta;
+    if (meta === undefined || this.#directory.givenUp.has(meta.replica)) return false;
+    const alone = isAlone(meta, core.recordOf(partition));
+    const action = alone ? 'the node opens its directory again' : FATES.replaced;
+    this.#findings.add({
+      kind: 'replica',
+      file: '',
+      problem: String(reason),
+      action,
+      partitions: [partition],
+    });
+    return alone;
+  }
+
+  /** Ends the refusal of lost keys in these partitions. Resolves with the number of ranges, once that is durable. */
+  async giveUp(partitions: readonly number[]): Promise<number> {
+    const replicas = [...this.#engine.core.replicas.byPartition.values()].filter(({ partition }) =>
+      partitions.includes(partition),
+    );
+    let ranges = 0;
+    this.#engine.run((core) => {
+      for (const replica of replicas) {
+        const { lost, ...meta } = replica.meta;
+        if (lost === undefined) continue;
+        replica.setMeta(meta);
+        ranges += lost.length;
+        core.event({
+          level: 'warn',
+          event: 'lost_keys_given_up',
+          partition: replica.partition,
+          ranges: lost.length,
+        });
+      }
+    });
+    for (
+      let waited = 0;
+      replicas.some(({ meta, promiseDurable }) => meta.lost || !promiseDurable);
+      waited += TICK_MS
+    ) {
+      if (waited >= DURABLE_MS) throw new RingkeepError('UNAVAILABLE', 'the WAL has not taken it', 'unknown');
+      await delay(TICK_MS);
+    }
+    return ranges;
+  }
+
+  /** Removes the stores that were set aside, if their space is needed and nothing waits to be replaced or given up. */
+  makeRoom(): void {
+    if (!this.#engine.core.room.full) return;
+    const { mending, lost } = this.report();
+    if (mending.length + lost.length === 0) void this.#directory.removeSetAside();
+  }
+}

@@ -1,0 +1,73 @@
+/**
+ * Keeps a node running through damage. All mending is done when its directory is opened, so a node that meets damage falls silent at
+ * once, closes, and opens again in the same process and on the same ports. To the cluster that is a restart.
+ */
+import { setTimeout as delay } from 'node:timers/promises';
+import { DRAIN_MS } from '../../common/limits.ts';
+import type { NodeOptions } from '../options.ts';
+import { StoreDamage } from '../store/files.ts';
+
+/** A running node. */
+export interface RunningNode {
+  readonly id: string;
+  /** HOST:PORT for nodes and routers. */
+  readonly address: string;
+  readonly clientAddress: string;
+  readonly httpAddress: string | null;
+  /** Hands leaderships over, at most for `graceMs`, then closes everything. Idempotent. */
+  stop(graceMs?: number): Promise<void>;
+  /** Resolves when the node has failed and must not go on: the process should exit and recover. */
+  readonly failed: Promise<Error>;
+}
+
+/** A node from one opening of its directory to the closing. */
+export interface Opening extends RunningNode {
+  /** The address that it is bound to. */
+  readonly listen: string;
+  /** Whether it has found something to mend in its store. */
+  readonly hasMended: boolean;
+  /** Resolves when it has met damage, and is silent. */
+  readonly damaged: Promise<Error>;
+}
+
+/** Opens a node; `hopeless` says why its store is to be set aside. */
+export type Open = (options: NodeOptions, hopeless: StoreDamage | null) => Promise<Opening>;
+
+/** Between two reopenings at least: a disk that keeps failing must not keep the cluster in failovers. */
+const APART_MS = 2_000;
+
+/** Starts a node that opens again after damage. Rejects as `open` does. */
+export async function keepOpen(options: NodeOptions, open: Open): Promise<RunningNode> {
+  let node = await open(options, null);
+  const { id, address, clientAddress, httpAddress, listen } = node;
+  const again = { ...options, listen, ...(httpAddress === null ? {} : { httpListen: httpAddress }) };
+  const stopping = new AbortController();
+  let reopening: Promise<unknown> = Promise.resolve();
+  let notBefore = 0;
+  /** LevelDB has failed, and no damage was found that explains it. */
+  let isUnexplained = false;
+  const reopen = async (damage: Error): Promise<void> => {
+    await node.stop(0);
+    await delay(Math.max(0, notBefore - performance.now()), null, stopping).catch(() => null);
+    if (stopping.signal.aborted) return;
+    const ofLevel = damage instanceof StoreDamage && damage.file === '' ? damage : null;
+    node = await open(again, isUnexplained ? ofLevel : null);
+    isUnexplained = ofLevel !== null && !node.hasMended;
+    notBefore = performance.now() + APART_MS;
+  };
+  const failed = new Promise<Error>((fail) => {
+    const watch = (): void => {
+      void node.failed.then(fail);
+      void node.damaged.then((damage) => {
+        if (!stopping.signal.aborted) reopening = reopen(damage).then(watch, fail);
+      });
+    };
+    watch();
+  });
+  const stop = async (graceMs = DRAIN_MS): Promise<void> => {
+    stopping.abort();
+    await reopening;
+    await node.stop(graceMs);
+  };
+  return { id, address, clientAddress, httpAddress, failed, stop };
+}

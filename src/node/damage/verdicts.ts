@@ -1,0 +1,127 @@
+/**
+ * What becomes of the replicas that damage has hit, before a node runs: one that has others is given up, and the controller replaces
+ * it; a partition's only one is salvaged.
+ */
+import { parseReplicaId } from '../../common/replica-id.ts';
+import type { PartitionRecord, Topology } from '../../common/topology.ts';
+import type { NodeCoreOptions } from '../core/api.ts';
+import { UnknownEntryError } from '../core/entry.ts';
+import { generationOf, storeRange } from '../core/layout.ts';
+import { GENERATIONS_PER_BOOT } from '../core/node-core.ts';
+import { blankMeta } from '../core/replica-set.ts';
+import { sessionLimits } from '../core/sessions.ts';
+import type { LevelStore } from '../level-store.ts';
+import { overlap, type RowRange } from '../store.ts';
+import type { RecoveredReplica, ReplicaMeta, WalAppend } from '../wal/types.ts';
+import type { OpenedWal } from '../wal/wal.ts';
+import { hasWholeLog, rebuild, salvage } from './salvage.ts';
+
+/** What may become of a replica, as people are told. */
+export const FATES = {
+  replaced: 'replicas are given up and built anew from the others',
+  rebuilt: 'replicas are made anew from the WAL, no key is lost',
+  whole: 'replicas go on from the store, no key is lost',
+  lost: 'keys are lost and refused: see `ringkeep damage`',
+} as const;
+
+/** What is to become of one. */
+export interface Verdict {
+  readonly replica: RecoveredReplica;
+  readonly fate: keyof typeof FATES;
+  /** For the WAL, once the store is synced. */
+  readonly records: readonly WalAppend[];
+}
+
+/** What a start has found. */
+export interface Found {
+  readonly options: NodeCoreOptions;
+  readonly store: LevelStore;
+  readonly lost: readonly RowRange[];
+  readonly opened: OpenedWal;
+  readonly topology: Topology | null;
+}
+
+/** Tells whether rows of a replica lie in one of the ranges. */
+export function isHit({ partition, meta }: RecoveredReplica, lost: readonly RowRange[]): boolean {
+  return lost.some((rows) => overlap(rows, storeRange(partition, meta.generation)));
+}
+
+/** Tells whether no other replica may hold what this one has acknowledged, by its promise or a record that is not older. */
+export function isAlone(meta: ReplicaMeta, record: PartitionRecord | undefined): boolean {
+  const { voters, previousVoters } =
+    record !== undefined && record.epoch >= meta.promiseEpoch ? record : meta;
+  return voters.length === 1 && voters[0]!.id === meta.replica && previousVoters.length === 0;
+}
+
+/** Only replicas whose very identity has gone with a part of the WAL: the topology still names them, and the store has their rows. */
+async function nameless({ options, store, opened, topology }: Found): Promise<RecoveredReplica[]> {
+  const known = new Set(opened.replicas.map(({ partition }) => partition));
+  const replicas: RecoveredReplica[] = [];
+  for (const record of topology?.records ?? []) {
+    const { partition, voters, configuration } = record;
+    const own = voters.find(({ id }) => parseReplicaId(id)?.incarnation === options.incarnation);
+    if (known.has(partition) || own === undefined || !record.led || !isAlone(blankMeta(own.id, 0), record))
+      continue;
+    const range = { from: storeRange(partition, 0).from, to: storeRange(partition + 1, 0).from };
+    const [last] = (await store.page({ ...range, reverse: true, bytesMax: 1 })).rows;
+    const generation = last === undefined ? spareGeneration(options) : generationOf(last.key);
+    const meta = { ...blankMeta(own.id, generation), voters, configuration };
+    replicas.push({ partition, meta, firstIndex: 1, lastIndex: 0, epochs: [], damage: 'its log is gone' });
+  }
+  return replicas;
+}
+
+/** The one generation of this run that its core does not give out. */
+function spareGeneration({ boot }: NodeCoreOptions): number {
+  return boot * GENERATIONS_PER_BOOT;
+}
+
+function givenUp(replica: RecoveredReplica): Verdict {
+  const { partition, meta } = replica;
+  const record = { type: 'meta', partition, meta: { ...meta, damaged: true } } as const;
+  return { replica, fate: 'replaced', records: meta.damaged ? [] : [record] };
+}
+
+async function salvaged(
+  replica: RecoveredReplica,
+  { options, store, lost, opened }: Found,
+): Promise<Verdict> {
+  const { partition } = replica;
+  const remains = {
+    ...{ ...replica, store, lost, limits: sessionLimits(options) },
+    endIndex: opened.ends.get(partition) ?? null,
+    entries: (from: number) => opened.entries(partition, from),
+  };
+  if (hasWholeLog(remains) && !opened.broken.has(partition)) {
+    const meta = await rebuild(remains, spareGeneration(options));
+    return { replica, fate: 'rebuilt', records: [{ type: 'meta', partition, meta }] };
+  }
+  const meta = await salvage(remains);
+  // Only a log that begins anew ends its damage.
+  const drop: WalAppend[] = opened.replicas.includes(replica) ? [{ type: 'drop', partition }] : [];
+  return {
+    replica,
+    fate: meta.lost ? 'lost' : 'whole',
+    records: [...drop, { type: 'meta', partition, meta }],
+  };
+}
+
+/** Decides of every damaged replica, and writes to the store what the only ones go on with. Rejects with DiskError. */
+export async function judge(found: Found): Promise<Verdict[]> {
+  const { options, opened, lost, topology } = found;
+  const verdicts: Verdict[] = [];
+  for (const replica of [...opened.replicas, ...(await nameless(found))]) {
+    const { partition, meta, damage } = replica;
+    if (damage === null && !isHit(replica, lost)) continue;
+    const isOwn = parseReplicaId(meta.replica)?.incarnation === options.incarnation;
+    const record = topology?.records.find((one) => one.partition === partition);
+    try {
+      verdicts.push(isOwn && isAlone(meta, record) ? await salvaged(replica, found) : givenUp(replica));
+    } catch (error) {
+      // A later build has written it, and can go on with it.
+      if (!(error instanceof UnknownEntryError)) throw error;
+      verdicts.push(givenUp(replica));
+    }
+  }
+  return verdicts;
+}

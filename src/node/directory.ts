@@ -1,0 +1,205 @@
+/**
+ * A node's data directory, open: its lock, FORMAT, store and WAL, each checked, and mended as far as that can be done here.
+ * INVARIANT: the store forgets where it has lost rows only when the WAL says what that means for each replica, durably.
+ */
+import { randomBytes } from 'node:crypto';
+import { join, resolve } from 'node:path';
+import { promisify } from 'node:util';
+import { NO_BYTES } from '../common/bytes.ts';
+import type { Finding } from '../common/damage.ts';
+import type { Log } from '../common/log.ts';
+import { type DirectoryLock, lockDirectory, makeDataDirectory, NodeDisk } from '../common/node-disk.ts';
+import type { Topology } from '../common/topology.ts';
+import type { NodeCoreOptions } from './core/api.ts';
+import type { Findings } from './damage/findings.ts';
+import { FATES, isHit, judge, type Verdict } from './damage/verdicts.ts';
+import { type Format, openFormat } from './format.ts';
+import { type LevelStore, openLevelStore } from './level-store.ts';
+import type { NodeOptions } from './options.ts';
+import { readTopology, TOPOLOGY_NAME } from './shell/topology-file.ts';
+import { orDamage, removeStore, StoreDamage } from './store/files.ts';
+import type { Mended } from './store/inspection.ts';
+import type { WalListener } from './wal/types.ts';
+import { type OpenedWal, openWal } from './wal/wal.ts';
+
+const STORE = 'store';
+const SET_ASIDE = 'store.damaged-';
+const ALL_ROWS = { from: NO_BYTES, to: Uint8Array.of(255) };
+
+/** Returns an id for a directory or a run. */
+export function randomId(): string {
+  return randomBytes(8).toString('hex');
+}
+
+/** See the head of this file. */
+export class NodeDirectory {
+  disk!: NodeDisk;
+  format!: Format;
+  store!: LevelStore;
+  opened!: OpenedWal;
+  topology: Topology | null = null;
+  /** What was wrong with the store. */
+  mended: readonly Mended[] = [];
+  /** Ids of the replicas that were damaged before the core has seen them. */
+  readonly givenUp = new Set<string>();
+  readonly #options: NodeOptions;
+  readonly #log: Log;
+  readonly #findings: Findings;
+  #lock!: DirectoryLock;
+  #setAside: string[] = [];
+
+  constructor(options: NodeOptions, log: Log, findings: Findings) {
+    this.#options = options;
+    this.#log = log;
+    this.#findings = findings;
+  }
+
+  /** Opens all but the WAL. A store that is `hopeless`, or cannot be opened, is set aside for an empty one. */
+  async open(hopeless: StoreDamage | null, onDamage: (damage: StoreDamage) => void): Promise<void> {
+    const { dataDirectory, id, tableCheckIntervalMs } = this.#options;
+    makeDataDirectory(dataDirectory);
+    this.#lock = await lockDirectory(dataDirectory);
+    const disk = new NodeDisk(dataDirectory);
+    this.disk = disk;
+    this.format = openFormat(disk, { nodeId: id, newId: randomId });
+    this.topology = readTopology(disk);
+    if (this.topology === null && disk.existsSync(TOPOLOGY_NAME))
+      this.#tell(
+        'topology',
+        TOPOLOGY_NAME,
+        'it fails its checksum',
+        'written anew when a router tells the topology',
+      );
+    const turns = tableCheckIntervalMs === undefined ? {} : { checkIntervalMs: tableCheckIntervalMs };
+    const openStore = (): Promise<LevelStore> => {
+      disk.makeDirectorySync(STORE);
+      return openLevelStore(join(dataDirectory, STORE), {
+        disk,
+        path: STORE,
+        mends: true,
+        onDamage,
+        ...turns,
+      });
+    };
+    const store = hopeless ?? (await orDamage(openStore()));
+    this.mended = store instanceof StoreDamage ? [this.#putAside(store)] : store.checked.mended;
+    this.store = store instanceof StoreDamage ? await openStore() : store;
+    this.#setAside = disk.listSync('').filter((name) => name.startsWith(SET_ASIDE));
+  }
+
+  #putAside({ file, problem }: StoreDamage): Mended {
+    const name = `${SET_ASIDE}${this.format.boot}`;
+    this.disk.renameSync(STORE, name);
+    this.disk.syncDirectorySync('');
+    const action = `set aside as ${resolve(this.#options.dataDirectory, name)}`;
+    return { file: '', problem: file === '' ? problem : `${file}: ${problem}`, action, lost: [ALL_ROWS] };
+  }
+
+  /** Opens the WAL, and settles what becomes of damaged replicas. */
+  async recover(options: NodeCoreOptions, listener: WalListener): Promise<void> {
+    const { store, topology } = this;
+    let isMending = false;
+    const opened = this.#openWal({
+      ...listener,
+      durable: (lsn) => void (isMending || listener.durable(lsn)),
+    });
+    for (const problem of opened.problems) this.#log.warn('wal_problem', { problem });
+    const lost = [...store.checked.lost, ...this.mended.flatMap((mended) => mended.lost)];
+    const verdicts = await judge({ options, store, lost, opened, topology });
+    const records = verdicts.flatMap((verdict) => verdict.records);
+    this.opened = opened;
+    if (records.length > 0) {
+      isMending = true;
+      await promisify(store.sync.bind(store))();
+      for (const record of records) opened.wal.append(record);
+      await promisify(opened.wal.close.bind(opened.wal))();
+      listener.full(false);
+    }
+    await store.forgetLost();
+    if (isMending) this.opened = this.#openWal(listener);
+    this.#tellAll(opened, verdicts);
+  }
+
+  #openWal(listener: WalListener): OpenedWal {
+    const { walSegmentBytes } = this.#options;
+    return openWal({
+      disk: this.disk,
+      directory: 'wal',
+      found: (lastLsn) => this.format.noteLogEnd(lastLsn),
+      schedule: (delayMs, run) => {
+        setTimeout(run, delayMs).unref();
+      },
+      listener,
+      options: walSegmentBytes === undefined ? {} : { segmentBytes: walSegmentBytes },
+    });
+  }
+
+  #tellAll({ broken, replicas }: OpenedWal, verdicts: readonly Verdict[]): void {
+    const untold = new Set(verdicts);
+    const those = (is: (verdict: Verdict) => boolean): Verdict[] => {
+      const hit = verdicts.filter(is);
+      for (const verdict of hit) untold.delete(verdict);
+      return hit;
+    };
+    for (const { file, problem, action, lost } of this.mended) {
+      const kind = file.endsWith('.ldb') ? 'table' : 'manifest';
+      this.#tell(
+        file === '' ? 'store' : kind,
+        join(STORE, file),
+        problem,
+        action,
+        those(({ replica }) => isHit(replica, lost)),
+      );
+    }
+    const inWal = those(({ replica }) => broken.has(replica.partition) || !replicas.includes(replica));
+    const [problem = inWal[0]?.replica.damage] = broken.values();
+    if (problem) this.#tell('wal', 'wal', problem, inWal.length > 0 ? '' : FATES.replaced, inWal);
+    if (untold.size > 0) this.#tell('replica', '', 'found damaged before this start', '', [...untold]);
+    for (const { replica, fate } of verdicts) if (fate === 'replaced') this.givenUp.add(replica.meta.replica);
+  }
+
+  #tell(
+    kind: Finding['kind'],
+    file: string,
+    problem: string,
+    done: string,
+    hit: readonly Verdict[] = [],
+  ): void {
+    const action = [done, ...new Set(hit.map(({ fate }) => FATES[fate]))]
+      .filter((text) => text !== '')
+      .join('; ');
+    this.#findings.add({
+      kind,
+      file,
+      problem,
+      action,
+      partitions: hit.map(({ replica }) => replica.partition),
+    });
+  }
+
+  /** Paths of the stores that were set aside, and are still there. */
+  setAside(): string[] {
+    return this.#setAside
+      .filter((name) => this.disk.existsSync(name))
+      .map((name) => resolve(this.#options.dataDirectory, name));
+  }
+
+  /** Never rejects: what stays is found again at the next start. */
+  async removeSetAside(): Promise<void> {
+    const paths = this.setAside();
+    this.#setAside = [];
+    for (const path of paths) {
+      await removeStore(path).then(
+        () => this.#log.warn('damaged_store_removed', { path }),
+        (error: Error) => this.#log.warn('damaged_store_not_removed', { path, error }),
+      );
+    }
+  }
+
+  /** What cannot be written any more is for the next recovery. */
+  async close(): Promise<void> {
+    await new Promise((closed) => this.opened.wal.close(closed));
+    await new Promise((closed) => this.store.close(closed));
+    await this.#lock.release();
+  }
+}

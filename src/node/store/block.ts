@@ -1,0 +1,255 @@
+/**
+ * The blocks that LevelDB's tables are made of, as bytes (doc/table_format.md of LevelDB 1.20). No I/O.
+ *
+ *   table    blocks of rows | filter | list of filters | index | footer
+ *   stored   contents, raw or Snappy | u8 compression | u32 masked CRC32C of both
+ *   block    entries | u32 offset of each restart | u32 number of restarts
+ *   entry    varint bytes shared with the key before (0 at a restart) | varint other bytes | varint bytes of the value | key | value
+ *   key      row key | tag: u8 1 value, 0 deletion | u56 sequence. In order of row keys, then the newest first
+ *   index    a restart for each block of rows: a key at or above its last one; its handle (varint offset, varint bytes)
+ *   footer   handles of the list of filters and of the index, zeroes up to 40 bytes | u64 magic
+ */
+import { uncompressSync } from 'snappy';
+import { crc32c } from '../../common/crc32c.ts';
+
+export const TRAILER_BYTES = 5;
+export const FOOTER_BYTES = 48;
+export const TAG_BYTES = 8;
+const MAGIC = 0xdb4775248b80fb57n;
+const RAW = 0;
+/** Buffers of the library's own take twice as long to make and to free. */
+const UNPACKING = { copyOutputData: true };
+
+/** Where a block is stored; `bytes` with its trailer. */
+export interface Handle {
+  readonly offset: number;
+  readonly bytes: number;
+}
+
+/** Reads whole numbers of variable length. */
+export class Varints {
+  readonly bytes: Buffer;
+  at: number;
+
+  constructor(bytes: Buffer, at = 0) {
+    this.bytes = bytes;
+    this.at = at;
+  }
+
+  next(): number {
+    let value = 0;
+    for (let factor = 1; ; factor *= 128) {
+      const byte = this.bytes[this.at++] ?? 0;
+      value += (byte & 127) * factor;
+      if (byte < 128) return value;
+    }
+  }
+
+  handle(): Handle {
+    return { offset: this.next(), bytes: this.next() + TRAILER_BYTES };
+  }
+
+  /** A copy of the bytes behind their length. */
+  counted(): Buffer {
+    const length = this.next();
+    this.at += length;
+    return Buffer.from(this.bytes.subarray(this.at - length, this.at));
+  }
+}
+
+/** Encodes what `Varints` reads. */
+export function varints(...numbers: readonly number[]): Buffer {
+  const bytes: number[] = [];
+  for (let rest of numbers) {
+    for (; rest >= 128; rest = Math.floor(rest / 128)) bytes.push((rest % 128) + 128);
+    bytes.push(rest);
+  }
+  return Buffer.from(bytes);
+}
+
+/** Orders `length` bytes at `at` against a key. Keys are short: a call of `Buffer.compare` takes longer than this loop. */
+export function compareAt(bytes: Uint8Array, at: number, length: number, key: Uint8Array): number {
+  const common = Math.min(length, key.length);
+  for (let i = 0; i < common; i++) {
+    const difference = bytes[at + i]! - key[i]!;
+    if (difference !== 0) return difference;
+  }
+  return length - key.length;
+}
+
+/** Orders the row key of a key with a tag against `key`. */
+export function compareTagged(tagged: Uint8Array, key: Uint8Array): number {
+  return compareAt(tagged, 0, tagged.length - TAG_BYTES, key);
+}
+
+/** Returns the first number below `count` that is not `isBefore`, or `count`. */
+export function firstNotBefore(count: number, isBefore: (at: number) => boolean): number {
+  let low = 0;
+  for (let high = count; low < high; ) {
+    const middle = (low + high) >>> 1;
+    if (isBefore(middle)) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
+/** Returns a checksum as it is stored: one of bytes that hold a checksum would be weak. */
+export function masked(crc: number): number {
+  return (((crc >>> 15) | (crc << 17)) + 0xa282ead8) >>> 0;
+}
+
+/** Returns the checksum of a stored block; null: the block does not match it. */
+export function checksumOf(stored: Buffer): number | null {
+  const end = stored.length - 4;
+  if (end < 1) return null;
+  const checksum = stored.readUInt32LE(end);
+  return masked(crc32c(stored.subarray(0, end))) === checksum ? checksum : null;
+}
+
+/** Returns the contents of a stored block that matches its checksum, in memory of their own. */
+export function unpack(stored: Buffer): Buffer {
+  const contents = stored.subarray(0, -TRAILER_BYTES);
+  if (stored[contents.length] !== RAW) return uncompressSync(contents, UNPACKING) as Buffer;
+  const copy = Buffer.allocUnsafeSlow(contents.length);
+  copy.set(contents);
+  return copy;
+}
+
+/** Returns what a footer points to; null: it is none. */
+export function decodeFooter(footer: Buffer): { filters: Handle; index: Handle } | null {
+  if (footer.length !== FOOTER_BYTES || footer.readBigUInt64LE(FOOTER_BYTES - 8) !== MAGIC) return null;
+  const numbers = new Varints(footer);
+  return { filters: numbers.handle(), index: numbers.handle() };
+}
+
+/** Returns a table without a filter of stored blocks of rows; `last` is the last key in each, with its tag. */
+export function encodeTable(blocks: readonly { readonly stored: Buffer; readonly last: Buffer }[]): Buffer {
+  let offset = 0;
+  const place = ({ length }: Buffer): Buffer => {
+    offset += length;
+    return varints(offset - length, length - TRAILER_BYTES);
+  };
+  const filters = encodeBlock([]);
+  const index = encodeBlock(blocks.map(({ stored, last }) => [last, place(stored)]));
+  const footer = Buffer.concat([place(filters), place(index)], FOOTER_BYTES);
+  footer.writeBigUInt64LE(MAGIC, FOOTER_BYTES - 8);
+  return Buffer.concat([...blocks.map(({ stored }) => stored), filters, index, footer]);
+}
+
+function encodeBlock(pairs: readonly (readonly [Buffer, Buffer])[]): Buffer {
+  const entries = pairs.map(([key, value]) =>
+    Buffer.concat([varints(0, key.length, value.length), key, value]),
+  );
+  const restarts = Math.max(1, entries.length);
+  const end = Buffer.alloc(4 * restarts + 4 + TRAILER_BYTES);
+  let offset = 0;
+  for (const [at, { length }] of entries.entries()) {
+    end.writeUInt32LE(offset, 4 * at);
+    offset += length;
+  }
+  end.writeUInt32LE(restarts, 4 * restarts);
+  const stored = Buffer.concat([...entries, end]);
+  stored.writeUInt32LE(masked(crc32c(stored.subarray(0, -4))), stored.length - 4);
+  return stored;
+}
+
+/** The key of the entry that was read last, of whichever block. */
+let sharedKey = Buffer.alloc(256);
+
+/** Reads the contents of a block. All readers put keys together in one buffer: walk one block at a time, within one event. */
+export class BlockReader {
+  readonly restarts: number;
+  readonly #numbers: Varints;
+  readonly #end: number;
+  /** Of the present entry, with its tag. */
+  #keyBytes = 0;
+  #valueAt = 0;
+
+  constructor(contents: Buffer) {
+    this.#numbers = new Varints(contents);
+    this.restarts = contents.readUInt32LE(contents.length - 4);
+    this.#end = contents.length - 4 * this.restarts - 4;
+  }
+
+  /** Moves to the next entry; false: there is none. */
+  next(): boolean {
+    const numbers = this.#numbers;
+    if (numbers.at >= this.#end) return false;
+    const shared = numbers.next();
+    const own = numbers.next();
+    const valueBytes = numbers.next();
+    const { bytes, at } = numbers;
+    this.#keyBytes = shared + own;
+    if (sharedKey.length < this.#keyBytes) sharedKey = Buffer.concat([sharedKey], 2 * this.#keyBytes);
+    const key = sharedKey;
+    for (let i = 0; i < own; i++) key[shared + i] = bytes[at + i]!;
+    this.#valueAt = at + own;
+    numbers.at = at + own + valueBytes;
+    return true;
+  }
+
+  /** The first restart whose row key is not below `key`, or `restarts`. In an index: the block where that row would begin. */
+  restartOf(key: Uint8Array): number {
+    const numbers = this.#numbers;
+    return firstNotBefore(this.restarts, (restart) => {
+      const keyBytes = this.#keyAt(restart);
+      return compareAt(numbers.bytes, numbers.at, keyBytes - TAG_BYTES, key) < 0;
+    });
+  }
+
+  /** The handle that is the value at a restart. */
+  handleAt(restart: number): Handle {
+    const keyBytes = this.#keyAt(restart);
+    this.#numbers.at += keyBytes;
+    return this.#numbers.handle();
+  }
+
+  /** All handles of an index, or of a list of filters. */
+  handles(): Handle[] {
+    return Array.from({ length: this.#end === 0 ? 0 : this.restarts }, (_, at) => this.handleAt(at));
+  }
+
+  /** Moves to the first entry whose row key is not below `key`; false: there is none. */
+  seek(key: Uint8Array): boolean {
+    this.#moveTo(Math.max(0, this.restartOf(key) - 1));
+    while (this.next()) if (this.compare(key) >= 0) return true;
+    return false;
+  }
+
+  /** Orders the present row key against `key`. */
+  compare(key: Uint8Array): number {
+    return compareAt(sharedKey, 0, this.#keyBytes - TAG_BYTES, key);
+  }
+
+  /** A copy of the present row key, with so many bytes of its tag. */
+  key(tagBytes = 0): Buffer {
+    const key = Buffer.allocUnsafe(this.#keyBytes - TAG_BYTES + tagBytes);
+    const source = sharedKey;
+    for (let i = 0; i < key.length; i++) key[i] = source[i]!;
+    return key;
+  }
+
+  sequence(): number {
+    const at = this.#keyBytes - TAG_BYTES + 1;
+    return sharedKey.readUIntLE(at, 3) + sharedKey.readUInt32LE(at + 3) * 2 ** 24;
+  }
+
+  /** A view on the block; null: the entry is a deletion. */
+  value(): Buffer | null {
+    const { bytes, at } = this.#numbers;
+    return sharedKey[this.#keyBytes - TAG_BYTES] === 0 ? null : bytes.subarray(this.#valueAt, at);
+  }
+
+  #moveTo(restart: number): void {
+    this.#numbers.at = this.#numbers.bytes.readUInt32LE(this.#end + 4 * restart);
+  }
+
+  /** Moves to the bytes of the key at a restart, and returns how many they are. */
+  #keyAt(restart: number): number {
+    this.#moveTo(restart);
+    this.#numbers.next();
+    const keyBytes = this.#numbers.next();
+    this.#numbers.next();
+    return keyBytes;
+  }
+}

@@ -1,0 +1,180 @@
+/**
+ * Follows what LevelDB does with the tables of an open store, and says which of them are read.
+ * INVARIANT: a new table is read only after it was checked, and so were the tables that have gone since, *after* the compaction that
+ * read them: it checks nothing, and gives whatever it has read a right checksum.
+ * INVARIANT: the tables that CHECKED names keep their bytes, by a second name, until it names others.
+ */
+import { crc32c } from '../../common/crc32c.ts';
+import type { RowRange } from '../store.ts';
+import { type OpenFile, StoreDamage, type StoreFiles } from './files.ts';
+import type { Inspected } from './inspection.ts';
+import {
+  CHECKED_NAME,
+  CURRENT_NAME,
+  decodeCurrent,
+  emptyList,
+  encodeChecked,
+  manifestName,
+  readOn,
+  type TableEntry,
+  type TableList,
+  tableName,
+} from './manifest.ts';
+import { Table, type TableMemory } from './table.ts';
+import { checkTable } from './table-check.ts';
+import { TableSet } from './table-set.ts';
+
+/** See the head of this file. Everything rejects with a DiskError, StoreDamage included; nothing has changed then. */
+export class LiveTables {
+  /** What is read. */
+  set: TableSet;
+  /** What CHECKED tells besides. */
+  lost: readonly RowRange[];
+  readonly #files: StoreFiles;
+  readonly #memory: TableMemory;
+  #manifest: OpenFile | null = null;
+  /** What the MANIFEST says as far as it was read, and the checksum of those bytes. */
+  #newest: TableList = emptyList(0);
+  #manifestCrc = 0;
+  /** The bytes of CHECKED. */
+  #saved: Buffer = Buffer.alloc(0);
+  /** Ends with the steps so far: one at a time. */
+  #steps: Promise<unknown> = Promise.resolve();
+
+  /** Before LevelDB is opened, which may begin to compact at once. */
+  constructor(files: StoreFiles, { list, parts, lost }: Inspected, memory: TableMemory) {
+    this.#files = files;
+    this.#memory = memory;
+    this.lost = lost;
+    const open = (entry: TableEntry) =>
+      new Table(files.open(tableName(entry)), entry, parts.get(entry.number)!, memory);
+    this.set = new TableSet(list, new Map(list.tables.map((entry) => [entry.number, open(entry)])));
+  }
+
+  /** Once LevelDB is open: it has begun another MANIFEST. */
+  async begin(): Promise<void> {
+    await this.#keep(this.set.list.tables);
+    const number = decodeCurrent(await this.#files.read(CURRENT_NAME));
+    this.#manifest = this.#files.open(manifestName(number));
+    this.#newest = emptyList(number);
+    await this.follow();
+  }
+
+  /** Takes over what the MANIFEST says by now, durably. */
+  follow(): Promise<void> {
+    return this.#step(() => this.#follow());
+  }
+
+  /** The replicas know of `lost`, durably. */
+  forgetLost(): Promise<void> {
+    return this.#step(async () => {
+      if (this.lost.length > 0) await this.#save(this.set.list, []);
+    });
+  }
+
+  /** Checks that the files which the next start goes by are as they were written. */
+  checkLists(): Promise<void> {
+    return this.#step(async () => {
+      const { manifest, end } = this.#newest;
+      const expect = async (name: string, isWhole: (bytes: Buffer) => boolean): Promise<void> => {
+        if (!isWhole(await this.#files.read(name))) throw new StoreDamage(name, 'it is not what was written');
+      };
+      await expect(CHECKED_NAME, (bytes) => bytes.equals(this.#saved));
+      await expect(CURRENT_NAME, (bytes) => decodeCurrent(bytes) === manifest);
+      await expect(manifestName(manifest), (bytes) => crc32c(bytes.subarray(0, end)) === this.#manifestCrc);
+    });
+  }
+
+  /** Checks a table of the set, and that LevelDB finds that very file under its name. */
+  async checkTable(table: Table): Promise<void> {
+    const { file, entry } = table;
+    if (this.#files.stat(file.name)?.ino !== file.stat().ino && this.#isListed(entry))
+      throw new StoreDamage(file.name, 'it was removed or replaced');
+    await table.check();
+  }
+
+  /** After LevelDB is closed. The second names stay unless all that it has done `isFollowed`. */
+  close(isFollowed: boolean): Promise<void> {
+    return this.#step(async () => {
+      this.#manifest?.close();
+      this.set.release();
+      if (isFollowed) await this.#letGo(this.set.list.tables);
+    });
+  }
+
+  #step(step: () => Promise<void>): Promise<void> {
+    const done = this.#steps.then(step);
+    this.#steps = done.catch(() => undefined);
+    return done;
+  }
+
+  #readManifest(): TableList {
+    const { end } = this.#newest;
+    const { size } = this.#manifest!.stat();
+    if (size <= end) return this.#newest;
+    const bytes = this.#manifest!.readSync(Buffer.allocUnsafe(size - end), end);
+    this.#newest = readOn(this.#newest, bytes);
+    this.#manifestCrc = crc32c(bytes.subarray(0, this.#newest.end - end), this.#manifestCrc);
+    return this.#newest;
+  }
+
+  /** LevelDB removes a file only after its MANIFEST has dropped it. */
+  #isListed({ number }: TableEntry): boolean {
+    return this.#readManifest().tables.some((table) => table.number === number);
+  }
+
+  async #follow(): Promise<void> {
+    const list = this.#readManifest();
+    const old = this.set;
+    if (list.manifest === old.list.manifest && list.end === old.list.end) return;
+    const added = list.tables.filter(({ number }) => !old.byNumber.has(number));
+    const files: OpenFile[] = [];
+    const tables = new Map(old.byNumber);
+    try {
+      for (const entry of added) files.push(this.#files.open(tableName(entry)));
+      await this.#keep(added);
+      for (const [at, entry] of added.entries())
+        tables.set(
+          entry.number,
+          new Table(files[at]!, entry, await checkTable(files[at]!, entry), this.#memory),
+        );
+    } catch (error) {
+      for (const file of files) file.close();
+      const unopened = added[files.length];
+      if (unopened !== undefined && !this.#isListed(unopened)) return this.#follow();
+      await this.#letGo(added);
+      throw error;
+    }
+    await this.#switchTo(new TableSet(list, tables));
+  }
+
+  async #switchTo(next: TableSet): Promise<void> {
+    const old = this.set;
+    const gone = old.list.tables.filter(({ number }) => !next.byNumber.has(number));
+    try {
+      for (const { number } of gone) await old.byNumber.get(number)!.check();
+      await this.#save(next.list, this.lost);
+    } catch (error) {
+      next.release();
+      throw error;
+    }
+    this.set = next;
+    old.release();
+    await this.#letGo(gone);
+  }
+
+  async #save(list: TableList, lost: readonly RowRange[]): Promise<void> {
+    const bytes = encodeChecked({ ...list, lost });
+    await this.#files.replace(CHECKED_NAME, bytes);
+    this.#saved = bytes;
+    this.lost = lost;
+  }
+
+  async #keep(tables: readonly TableEntry[]): Promise<void> {
+    for (const table of tables) await this.#files.link(tableName(table), tableName(table, 'kept'));
+  }
+
+  #letGo(tables: readonly TableEntry[]): Promise<void> {
+    return this.#files.remove(tables.map((table) => tableName(table, 'kept')));
+  }
+}

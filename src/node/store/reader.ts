@@ -1,0 +1,129 @@
+/**
+ * All reads of a store: recent writes first, then checked tables. LevelDB is never asked, since it reads without checksums. Also
+ * looks for damage that no read meets: new tables at once, all of them in turns.
+ * INVARIANT: every finished write is among the recent rows or in the tables that are read.
+ * INVARIANT: after damage was met, nothing that LevelDB writes is taken over any more; what is read is still right.
+ */
+import { setTimeout as delay } from 'node:timers/promises';
+import { DiskError } from '../../common/disk.ts';
+import { closedError } from '../range-removal.ts';
+import type { Page, PageRange, RowRange } from '../store.ts';
+import { BlockCache, BlockLoader } from './block-cache.ts';
+import { StoreDamage, type StoreFiles } from './files.ts';
+import { hashOfKey } from './filter.ts';
+import type { Inspected } from './inspection.ts';
+import { LiveTables } from './live-tables.ts';
+import type { LevelStoreOptions } from './options.ts';
+import { RecentRows } from './recent-rows.ts';
+import { pageOf } from './runs.ts';
+import type { Found } from './table.ts';
+import type { TableSet } from './table-set.ts';
+
+/** A copy: whoever keeps a value must not keep all that lies around it. */
+function copyOf(found: Found): Buffer | undefined {
+  return found ? Buffer.from(found) : undefined;
+}
+
+/** See the head of this file. Everything fails with a DiskError. */
+export class StoreReader {
+  readonly recent: RecentRows;
+  readonly tables: LiveTables;
+  readonly #options: LevelStoreOptions;
+  readonly #closed = new AbortController();
+  #damage: StoreDamage | null = null;
+
+  constructor(files: StoreFiles, inspected: Inspected, options: LevelStoreOptions) {
+    this.#options = options;
+    this.recent = new RecentRows(inspected.list.sequence);
+    this.tables = new LiveTables(files, inspected, {
+      loader: new BlockLoader(),
+      rows: new BlockCache(options.cacheBytes),
+      indexes: new BlockCache(options.indexCacheBytes),
+    });
+  }
+
+  /** Once LevelDB is open. */
+  async begin(): Promise<void> {
+    await this.tables.begin();
+    void this.#repeat(this.#options.followMs, () => this.follow());
+    void this.#repeat(this.#options.checkIntervalMs, () => this.#checkAll());
+  }
+
+  /** The value after all finished writes: at once if `blocking`, or where the disk need not be waited for. */
+  get(key: Uint8Array, blocking: boolean): Buffer | undefined | Promise<Buffer | undefined> {
+    if (this.#closed.signal.aborted) throw closedError();
+    const hash = hashOfKey(key);
+    const recent = this.recent.find(key, hash);
+    if (recent !== undefined) return copyOf(recent);
+    try {
+      const found = this.tables.set.find(key, hash, blocking);
+      return found instanceof Promise ? this.#reading(() => found).then(copyOf) : copyOf(found);
+    } catch (error) {
+      return this.fail(error);
+    }
+  }
+
+  /** A page as of `sequence`: the present one, or one whose versions a snapshot keeps through LevelDB's compactions. */
+  page(range: PageRange, sequence: number): Promise<Page> {
+    const wanted = { from: range.from, to: range.to, reverse: range.reverse === true, sequence };
+    return this.#reading((set) => pageOf([...this.recent.runs(wanted), ...set.runs(wanted)], range));
+  }
+
+  sizeOf(range: RowRange): Promise<number> {
+    return this.#reading((set) => set.sizeOf(range));
+  }
+
+  /** Takes over the tables that LevelDB has written by now, durably. */
+  async follow(): Promise<void> {
+    if (this.#closed.signal.aborted) throw closedError();
+    if (this.#damage !== null) throw this.#damage;
+    await this.tables.follow().catch((error: unknown) => this.fail(error));
+    this.recent.dropUpTo(this.tables.set.list.flushed);
+  }
+
+  /** Throws an error, after telling of it if it is the first damage. */
+  fail(error: unknown): never {
+    if (error instanceof StoreDamage && this.#damage === null && !this.#closed.signal.aborted) {
+      this.#damage = error;
+      this.#options.onDamage?.(error);
+    }
+    throw error;
+  }
+
+  /** After LevelDB is closed; `isFollowed`: `follow` has succeeded since. */
+  close(isFollowed: boolean): Promise<void> {
+    this.#closed.abort();
+    return this.tables.close(isFollowed);
+  }
+
+  #reading<T>(read: (set: TableSet) => Promise<T>): Promise<T> {
+    if (this.#closed.signal.aborted) return Promise.reject(closedError());
+    const { set } = this.tables;
+    return set.heldFor(read(set)).catch((error: unknown) => this.fail(error));
+  }
+
+  /** Resolves with whether there is still a reason to look. */
+  async #pause(ms: number): Promise<boolean> {
+    const isOpen = await delay(ms, true, { ref: false, signal: this.#closed.signal }).catch(() => false);
+    return isOpen && this.#damage === null;
+  }
+
+  async #repeat(pauseMs: number, look: () => Promise<void>): Promise<void> {
+    while (await this.#pause(pauseMs)) {
+      // Damage has been told. A lack of space or descriptors may pass; if it does not, `sync` or a write fails for it.
+      await look().catch((error: unknown) => {
+        if (!(error instanceof DiskError)) throw error;
+      });
+    }
+  }
+
+  async #checkAll(): Promise<void> {
+    await this.#reading(() => this.tables.checkLists());
+    for (const { number, bytes } of this.tables.set.list.tables) {
+      const table = this.tables.set.byNumber.get(number);
+      if (table === undefined) continue;
+      await this.#reading(() => this.tables.checkTable(table));
+      if (!(await this.#pause((1_000 * bytes) / this.#options.checkBytesPerSecond))) return;
+    }
+  }
+}

@@ -1,0 +1,194 @@
+/**
+ * The writes that no checked table has yet: our copy of LevelDB's memtable, which cannot be read without its tables. They lie in
+ * slabs in the order of writing, so that a write makes no object for the garbage collector; a slab is put in the order of its keys
+ * only when a range is read.
+ * INVARIANT: `sequence` is LevelDB's own number of the last finished write.
+ * INVARIANT: slabs go oldest first, once checked tables have all that is in them.
+ */
+import type { StoreWrite } from '../store.ts';
+import { compareAt, firstNotBefore } from './block.ts';
+import { hashOfKey } from './filter.ts';
+import type { RowVersion, Run, RunRange } from './runs.ts';
+import type { Found } from './table.ts';
+
+const SLAB_BYTES = 2 * 1024 * 1024;
+/** So many are put in order within some milliseconds. */
+const SLAB_ROWS = 16_384;
+/** Twice as many places as rows. */
+const PLACE_BITS = 15;
+const RUN_ROWS = 32;
+
+class Slab {
+  readonly #bytes: Buffer;
+  readonly #firstSequence: number;
+  /** Where the key and the value of each row begin. */
+  readonly #starts = new Uint32Array(2 * SLAB_ROWS + 1);
+  readonly #isDeletion = new Uint8Array(SLAB_ROWS);
+  /** By hash, with linear probing: half of the hash, and 1 + the newest row of a key; 0: free. */
+  readonly #places = new Int32Array(1 << PLACE_BITS);
+  /** The first rows by key, the newest of a key first. Replaced, never changed: runs go on with theirs. */
+  #order = new Uint16Array(0);
+  #rows = 0;
+
+  constructor(firstSequence: number, bytes: number) {
+    this.#firstSequence = firstSequence;
+    this.#bytes = Buffer.allocUnsafeSlow(bytes);
+  }
+
+  get usedBytes(): number {
+    return this.#starts[2 * this.#rows]!;
+  }
+
+  get lastSequence(): number {
+    return this.#firstSequence + this.#rows - 1;
+  }
+
+  hasRoom(bytes: number): boolean {
+    return this.#rows < SLAB_ROWS && this.usedBytes + bytes <= this.#bytes.length;
+  }
+
+  add({ key, value }: StoreWrite): void {
+    const at = this.usedBytes;
+    const row = this.#rows++;
+    this.#bytes.set(key, at);
+    if (value === null) this.#isDeletion[row] = 1;
+    else this.#bytes.set(value, at + key.length);
+    this.#starts[2 * row + 1] = at + key.length;
+    this.#starts[2 * row + 2] = at + key.length + (value?.length ?? 0);
+    const hash = hashOfKey(key);
+    this.#places[this.#placeOf(key, hash)] = (hash << 16) | (row + 1);
+  }
+
+  find(key: Uint8Array, hash: number): Found {
+    const row = (this.#places[this.#placeOf(key, hash)]! & 0xffff) - 1;
+    return row < 0 ? undefined : this.#value(row);
+  }
+
+  *run({ from, to, reverse, sequence: newest }: RunRange): Generator<RowVersion[]> {
+    if (this.#firstSequence > newest) return;
+    const order = this.#ordered();
+    const bound = (key: Uint8Array) =>
+      firstNotBefore(order.length, (at) => this.#compare(order[at]!, key) < 0);
+    for (let rest = order.subarray(bound(from), bound(to)); rest.length > 0; ) {
+      const versions = this.#versions(
+        reverse ? rest.subarray(-RUN_ROWS) : rest.subarray(0, RUN_ROWS),
+        newest,
+      );
+      rest = reverse ? rest.subarray(0, -RUN_ROWS) : rest.subarray(RUN_ROWS);
+      yield reverse ? versions.reverse() : versions;
+    }
+  }
+
+  #versions(rows: Uint16Array, newest: number): RowVersion[] {
+    const versions: RowVersion[] = [];
+    let key: Buffer | null = null;
+    for (const row of rows) {
+      const sequence = this.#firstSequence + row;
+      if (sequence > newest || (key !== null && this.#compare(row, key) === 0)) continue;
+      key = Buffer.from(this.#bytes.subarray(this.#starts[2 * row], this.#starts[2 * row + 1]));
+      versions.push({ key, sequence, value: this.#value(row) });
+    }
+    return versions;
+  }
+
+  #placeOf(key: Uint8Array, hash: number): number {
+    const places = this.#places;
+    for (let at = Math.imul(hash, 0x9e3779b1) >>> (32 - PLACE_BITS); ; at = (at + 1) & (places.length - 1)) {
+      const held = places[at]!;
+      if (held === 0) return at;
+      if (held >>> 16 === (hash & 0xffff) && this.#compare((held & 0xffff) - 1, key) === 0) return at;
+    }
+  }
+
+  #value(row: number): Buffer | null {
+    if (this.#isDeletion[row] === 1) return null;
+    return this.#bytes.subarray(this.#starts[2 * row + 1], this.#starts[2 * row + 2]);
+  }
+
+  #compare(row: number, key: Uint8Array): number {
+    const at = this.#starts[2 * row]!;
+    return compareAt(this.#bytes, at, this.#starts[2 * row + 1]! - at, key);
+  }
+
+  #compareRows(one: number, other: number): number {
+    const bytes = this.#bytes;
+    const starts = this.#starts;
+    let a = starts[2 * one]!;
+    let b = starts[2 * other]!;
+    const aEnd = starts[2 * one + 1]!;
+    const bEnd = starts[2 * other + 1]!;
+    for (; a < aEnd && b < bEnd; a++, b++) if (bytes[a] !== bytes[b]) return bytes[a]! - bytes[b]!;
+    return aEnd - a - (bEnd - b) || other - one;
+  }
+
+  /** Sorts the rows that have come since the last time in among the others. */
+  #ordered(): Uint16Array {
+    const old = this.#order;
+    if (old.length === this.#rows) return old;
+    const added = Array.from({ length: this.#rows - old.length }, (_, at) => old.length + at);
+    const order = new Uint16Array(this.#rows);
+    let taken = 0;
+    for (const [before, row] of added.sort((a, b) => this.#compareRows(a, b)).entries()) {
+      const upTo = firstNotBefore(old.length, (at) => this.#compareRows(old[at]!, row) < 0);
+      if (upTo > taken) order.set(old.subarray(taken, upTo), taken + before);
+      taken = upTo;
+      order[taken + before] = row;
+    }
+    order.set(old.subarray(taken), taken + added.length);
+    this.#order = order;
+    return order;
+  }
+}
+
+/** See the head of this file. */
+export class RecentRows {
+  sequence: number;
+  /** The newest first. */
+  #slabs: Slab[] = [];
+  #open: Slab | null = null;
+
+  constructor(sequence: number) {
+    this.sequence = sequence;
+  }
+
+  /** Of keys and values. */
+  get bytes(): number {
+    return this.#slabs.reduce((sum, slab) => sum + slab.usedBytes, 0);
+  }
+
+  /** Takes a batch that LevelDB has finished. */
+  add(batch: readonly StoreWrite[]): void {
+    for (const write of batch) {
+      const bytes = write.key.length + (write.value?.length ?? 0);
+      this.sequence++;
+      if (this.#open === null || !this.#open.hasRoom(bytes)) {
+        this.#open = new Slab(this.sequence, Math.max(SLAB_BYTES, bytes));
+        this.#slabs.unshift(this.#open);
+      }
+      this.#open.add(write);
+    }
+  }
+
+  /** Finds the newest version of a row, as a view on its slab. `hash` is the key's. */
+  find(key: Uint8Array, hash: number): Found {
+    for (const slab of this.#slabs) {
+      const found = slab.find(key, hash);
+      if (found !== undefined) return found;
+    }
+    return undefined;
+  }
+
+  runs(range: RunRange): Run[] {
+    return this.#slabs.map((slab) => slab.run(range));
+  }
+
+  /** Lets the next write begin a slab, so that a flush makes all present ones superfluous. */
+  endSlab(): void {
+    this.#open = null;
+  }
+
+  /** Checked tables have all writes up to this one. */
+  dropUpTo(sequence: number): void {
+    this.#slabs = this.#slabs.filter((slab) => slab === this.#open || slab.lastSequence > sequence);
+  }
+}

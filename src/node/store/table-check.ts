@@ -1,0 +1,75 @@
+/**
+ * Reads a table from end to end and holds every block against its checksum, without unpacking rows. What it finds is what later
+ * reads go by: the checksum of each block, so that a whole block of another table is not taken for this one's.
+ */
+import { crc32c } from '../../common/crc32c.ts';
+import { BlockReader, checksumOf, decodeFooter, FOOTER_BYTES, type Handle, unpack } from './block.ts';
+import { type OpenFile, StoreDamage } from './files.ts';
+import type { TableEntry } from './manifest.ts';
+
+/** Read at a time: a fraction of a millisecond of the event loop. */
+const WINDOW_BYTES = 1024 * 1024;
+
+/** A block that was found whole. */
+export interface CheckedBlock extends Handle {
+  readonly checksum: number;
+}
+
+/** What a whole table is made of. */
+export interface TableParts {
+  readonly index: CheckedBlock;
+  readonly filter: CheckedBlock | null;
+  /** Of the blocks of rows, in order. */
+  readonly checksums: Uint32Array;
+  readonly digest: number;
+}
+
+/** Returns the digest of a table whose blocks of rows have these checksums. */
+export function digestOf(checksums: Uint32Array): number {
+  return crc32c(new Uint8Array(checksums.buffer));
+}
+
+/** Checks the file of a table. Rejects with StoreDamage. */
+export async function checkTable(file: OpenFile, entry: TableEntry): Promise<TableParts> {
+  const { size } = file.stat();
+  if (size !== entry.bytes)
+    throw new StoreDamage(file.name, `it has ${size} bytes instead of ${entry.bytes}`);
+  const end = size - FOOTER_BYTES;
+  const footer = decodeFooter(await file.read(Buffer.allocUnsafe(FOOTER_BYTES), end));
+  if (footer === null) throw new StoreDamage(file.name, 'it has no footer');
+  const part = async (what: string, { offset, bytes }: Handle) => {
+    if (!(offset + bytes <= end)) throw new StoreDamage(file.name, `its ${what} lies beyond its end`);
+    const stored = await file.read(Buffer.allocUnsafe(bytes), offset);
+    const checksum = checksumOf(stored);
+    if (checksum === null) throw new StoreDamage(file.name, `its ${what} fails its checksum`);
+    return { block: { offset, bytes, checksum }, handles: () => new BlockReader(unpack(stored)).handles() };
+  };
+  const index = await part('index', footer.index);
+  const [handle] = (await part('list of filters', footer.filters)).handles();
+  const filter = handle === undefined ? null : (await part('filter', handle)).block;
+  const checksums = await checkRows(file, index.handles(), end);
+  const digest = digestOf(checksums);
+  if (digest !== (entry.digest ?? digest))
+    throw new StoreDamage(file.name, 'it has the rows of another table');
+  return { index: index.block, filter, checksums, digest };
+}
+
+async function checkRows(file: OpenFile, blocks: readonly Handle[], end: number): Promise<Uint32Array> {
+  const checksums = new Uint32Array(blocks.length);
+  let window = Buffer.alloc(0);
+  let from = 0;
+  let to = 0;
+  for (const [at, { offset, bytes }] of blocks.entries()) {
+    if (offset + bytes > to) {
+      from = offset;
+      to = offset + Math.max(bytes, Math.min(WINDOW_BYTES, end - offset));
+      if (window.length < to - from) window = Buffer.allocUnsafeSlow(to - from);
+      await file.read(window.subarray(0, to - from), from);
+    }
+    const checksum = checksumOf(window.subarray(offset - from, offset - from + bytes));
+    if (checksum === null)
+      throw new StoreDamage(file.name, `the block of rows at ${offset} fails its checksum`);
+    checksums[at] = checksum;
+  }
+  return checksums;
+}

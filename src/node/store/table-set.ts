@@ -1,0 +1,89 @@
+/**
+ * The tables of a store at one time, in the order in which LevelDB has them shadow each other: each of level 0 from the newest on,
+ * then level after level. They stay open for as long as somebody reads the set.
+ */
+import type { RowRange } from '../store.ts';
+import { compareTagged, firstNotBefore, TAG_BYTES } from './block.ts';
+import type { TableList } from './manifest.ts';
+import type { RowVersion, Run, RunRange } from './runs.ts';
+import type { Found, Table } from './table.ts';
+
+/** Versions of one row may lie in two neighbours: the one with the newer ones comes first. */
+function byFirstKey({ entry: { smallest: a } }: Table, { entry: { smallest: b } }: Table): number {
+  const tagOf = (key: Buffer): bigint => key.readBigUInt64LE(key.length - TAG_BYTES);
+  return compareTagged(a, b.subarray(0, -TAG_BYTES)) || Number(tagOf(b) - tagOf(a));
+}
+
+function firstReaching(layer: readonly Table[], key: Uint8Array): number {
+  return firstNotBefore(layer.length, (at) => compareTagged(layer[at]!.entry.largest, key) < 0);
+}
+
+function overlapping(layer: readonly Table[], { from, to }: RowRange): Table[] {
+  const end = firstNotBefore(layer.length, (at) => compareTagged(layer[at]!.entry.smallest, to) < 0);
+  return layer.slice(firstReaching(layer, from), end);
+}
+
+async function* runOf(tables: Table[], range: RunRange): AsyncGenerator<RowVersion[]> {
+  for (const table of range.reverse ? tables.reverse() : tables) yield* table.run(range);
+}
+
+/** See the head of this file. Held once by whoever makes it. */
+export class TableSet {
+  /** With the digests of the tables. */
+  readonly list: TableList;
+  readonly byNumber = new Map<number, Table>();
+  /** Each of tables that do not overlap, in order. */
+  readonly #layers: Table[][] = [];
+  #users = 1;
+
+  /** `tables` has those of the list, by number. */
+  constructor(list: TableList, tables: ReadonlyMap<number, Table>) {
+    const entries = list.tables.map(({ number, level }) => ({ ...tables.get(number)!.entry, level }));
+    entries.sort((a, b) => a.level - b.level || b.number - a.number);
+    this.list = { ...list, tables: entries };
+    for (const [at, { number, level }] of entries.entries()) {
+      const table = tables.get(number)!;
+      table.hold();
+      this.byNumber.set(number, table);
+      if (level === 0 || level !== entries[at - 1]?.level) this.#layers.push([]);
+      this.#layers.at(-1)!.push(table);
+    }
+    for (const layer of this.#layers) layer.sort(byFirstKey);
+  }
+
+  /** Keeps the tables open until a read has ended. */
+  heldFor<T>(read: Promise<T>): Promise<T> {
+    this.#users++;
+    return read.finally(() => this.release());
+  }
+
+  release(): void {
+    if (--this.#users === 0) for (const table of this.byNumber.values()) table.release();
+  }
+
+  /** Finds the newest version of a row in the layers from `first` on. `hash` is the key's. */
+  find(key: Uint8Array, hash: number, blocking: boolean, first = 0): Found | Promise<Found> {
+    for (let at = first; at < this.#layers.length; at++) {
+      const layer = this.#layers[at]!;
+      const table = layer[firstReaching(layer, key)];
+      if (table === undefined || compareTagged(table.entry.smallest, key) > 0) continue;
+      const found = table.find(key, hash, blocking);
+      if (found instanceof Promise)
+        return found.then((late) => (late === undefined ? this.find(key, hash, blocking, at + 1) : late));
+      if (found !== undefined) return found;
+    }
+    return undefined;
+  }
+
+  runs(range: RunRange): Run[] {
+    return this.#layers.map((layer) => runOf(overlapping(layer, range), range));
+  }
+
+  /** What the files hold of a range, about, bytes. */
+  async sizeOf(range: RowRange): Promise<number> {
+    let bytes = 0;
+    for (const table of this.#layers.flatMap((layer) => overlapping(layer, range)))
+      bytes += (await table.bytesBefore(range.to)) - (await table.bytesBefore(range.from));
+    return bytes;
+  }
+}

@@ -1,0 +1,133 @@
+/**
+ * A table that was found whole, open for reading: single rows, and runs of them. Fails with StoreDamage where it is not whole any more.
+ * INVARIANT: that a row is there, and that it is not, is told from checked blocks alone: index, filter and rows.
+ */
+import { BlockReader, compareTagged } from './block.ts';
+import type { BlockCache, BlockLoader, Cached } from './block-cache.ts';
+import type { OpenFile } from './files.ts';
+import { mayHave } from './filter.ts';
+import type { TableEntry } from './manifest.ts';
+import type { RowVersion, RunRange } from './runs.ts';
+import { type CheckedBlock, checkTable, type TableParts } from './table-check.ts';
+
+/** What all tables of a store share. */
+export interface TableMemory {
+  readonly loader: BlockLoader;
+  readonly rows: BlockCache;
+  /** Indexes and filters, apart: one of them takes as long to read as a hundred blocks of rows. */
+  readonly indexes: BlockCache;
+}
+
+/** What is found of a key: its value, null for a deletion, undefined for nothing. */
+export type Found = Buffer | null | undefined;
+
+/** Goes on with a result: at once if it is there, else when it has come. */
+export function whenThere<A, B>(result: A | Promise<A>, next: (result: A) => B | Promise<B>): B | Promise<B> {
+  return result instanceof Promise ? result.then(next) : next(result);
+}
+
+/** See the head of this file. */
+export class Table {
+  readonly file: OpenFile;
+  /** Its level is the one that it had when it was opened. */
+  readonly entry: Required<TableEntry>;
+  readonly #parts: TableParts;
+  readonly #memory: TableMemory;
+  readonly #cached = new Map<number, Cached>();
+  #users = 0;
+
+  constructor(file: OpenFile, entry: TableEntry, parts: TableParts, memory: TableMemory) {
+    this.file = file;
+    this.entry = { ...entry, digest: parts.digest };
+    this.#parts = parts;
+    this.#memory = memory;
+  }
+
+  hold(): void {
+    this.#users++;
+  }
+
+  /** The last one closes it. */
+  release(): void {
+    if (--this.#users > 0) return;
+    this.#memory.rows.forget(this.#cached);
+    this.#memory.indexes.forget(this.#cached);
+    this.file.close();
+  }
+
+  /** Reads the whole file again. */
+  async check(): Promise<void> {
+    this.hold();
+    await checkTable(this.file, this.entry).finally(() => this.release());
+  }
+
+  /** Finds the newest version of a row, as a view on its block. `hash` is the key's. */
+  find(key: Uint8Array, hash: number, blocking: boolean): Found | Promise<Found> {
+    const { index, filter } = this.#parts;
+    const { rows, indexes } = this.#memory;
+    return whenThere(this.#block(index, indexes, blocking), (contents) => {
+      const reader = new BlockReader(contents);
+      const block = this.#blockAt(reader, reader.restartOf(key));
+      return whenThere(filter && this.#block(filter, indexes, blocking), (filters) => {
+        if (filters !== null && !mayHave(filters, block.offset, hash)) return undefined;
+        return whenThere(this.#block(block, rows, blocking), (bytes) => {
+          const entries = new BlockReader(bytes);
+          return entries.seek(key) && entries.compare(key) === 0 ? entries.value() : undefined;
+        });
+      });
+    });
+  }
+
+  /** The rows of a range, block by block. They push nothing out of the cache. */
+  async *run(range: RunRange): AsyncGenerator<RowVersion[]> {
+    const index = await this.#index();
+    const first = index.restartOf(range.from);
+    const last = Math.min(index.restartOf(range.to), index.restarts - 1);
+    for (let step = 0; step <= last - first; step++) {
+      const block = this.#blockAt(index, range.reverse ? last - step : first + step);
+      yield versionsIn(await this.#block(block, null, false), range);
+    }
+  }
+
+  /** How many of its bytes lie before a key, about. */
+  async bytesBefore(key: Uint8Array): Promise<number> {
+    if (compareTagged(this.entry.smallest, key) >= 0) return 0;
+    if (compareTagged(this.entry.largest, key) < 0) return this.entry.bytes;
+    const index = await this.#index();
+    return index.handleAt(index.restartOf(key)).offset;
+  }
+
+  async #index(): Promise<BlockReader> {
+    return new BlockReader(await this.#block(this.#parts.index, this.#memory.indexes, false));
+  }
+
+  #blockAt(index: BlockReader, at: number): CheckedBlock {
+    const { offset, bytes } = index.handleAt(at);
+    return { offset, bytes, checksum: this.#parts.checksums[at]! };
+  }
+
+  #block(block: CheckedBlock, cache: BlockCache | null, blocking: boolean): Buffer | Promise<Buffer> {
+    const cached = this.#cached.get(block.offset);
+    if (cached !== undefined) {
+      cached.used = true;
+      return cached.contents;
+    }
+    const loaded = this.#memory.loader.load(this.file, block, blocking);
+    return cache === null
+      ? loaded
+      : whenThere(loaded, (contents) => cache.add(this.#cached, block.offset, contents));
+  }
+}
+
+function versionsIn(contents: Buffer, range: RunRange): RowVersion[] {
+  const entries = new BlockReader(contents);
+  const versions: RowVersion[] = [];
+  let key: Buffer | null = null;
+  for (let more = entries.seek(range.from); more && entries.compare(range.to) < 0; more = entries.next()) {
+    const sequence = entries.sequence();
+    if (sequence > range.sequence || (key !== null && entries.compare(key) === 0)) continue;
+    key = entries.key();
+    versions.push({ key, sequence, value: entries.value() });
+  }
+  return range.reverse ? versions.reverse() : versions;
+}
