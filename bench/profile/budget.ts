@@ -28,7 +28,10 @@ const MARKS: readonly (readonly [ProcessKind, RegExp])[] = [
 const PARTS: readonly (readonly [string, RegExp])[] = [
   ['core', /\/dist\/node\/core\//],
   ['WAL', /\/dist\/node\/wal\/|\/dist\/common\/node-disk\.js$|^(fdatasync|writeBuffers?|writev?)$/],
-  ['LevelDB', /\/dist\/node\/(level-store\.js$|store\/)|snappy|classic-level|abstract-level/],
+  [
+    'LevelDB',
+    /\/dist\/node\/(level-store\.js$|store\/)|\/common\/tables\/|snappy|classic-level|abstract-level/,
+  ],
   ['checksums and hashes', /\/dist\/common\/(crc32c|hash)\.js$/],
   ['codecs', /\/dist\/common\/wire\/(\w+-codec|protobuf|sizes)\.js$/],
   ['streams of our own', /\/dist\/common\/wire\//],

@@ -1,6 +1,6 @@
 /**
- * What brings a cluster back after faults, as whoever watches over it would: processes that have ended are started again, a node
- * that refuses to start with a damaged directory is emptied, and damage that nobody has met is looked for by a scrub.
+ * What brings a cluster back after faults, as whoever watches over it would: processes that have ended are started again,
+ * and damage that nobody has met is looked for by a scrub.
  * INVARIANT: a fault that takes data begins only when every replica is whole and no damage is left over from an earlier one: two
  * damaged replicas of a partition are more than docs/GUARANTEES.md (A2) allows.
  */
@@ -18,19 +18,10 @@ const LOOK_MS = 2_000;
 const SCRUB_MS = 60_000;
 const POLL_MS = 100;
 
-/**
- * Starts a node until it keeps running. One that cannot start with what it has is emptied, as docs/GUARANTEES.md (G8) says: it is
- * filled again from the others. Returns whether it was.
- */
-export async function revive(node: ClusterProcess): Promise<boolean> {
-  for (let tries = 0; tries < STARTS_MAX; tries += 1) {
-    if (node.running) return false;
-    await node.start().catch(() => {});
-  }
-  if (node.running) return false;
-  await node.wipe();
-  await node.start();
-  return true;
+/** Starts a node until it keeps running. Nothing is done to its directory: it has to mend that by itself (docs/DAMAGE.md). */
+export async function revive(node: ClusterProcess): Promise<void> {
+  for (let tries = 0; tries < STARTS_MAX && !node.running; tries += 1) await node.start().catch(() => {});
+  if (!node.running) await node.start();
 }
 
 /** Brings a cluster of the run's own back. */
@@ -38,7 +29,7 @@ export class OwnRecovery implements Recovery {
   /** Processes that have ended and were not asked to. */
   private ends: { readonly name: string; readonly how: string }[] = [];
   private readonly cluster: ProcessCluster;
-  /** Nodes whose directory was damaged: they may end, and refuse to start, at any time until the scrub is through. */
+  /** Nodes whose directory was damaged: they may end at any time until the scrub is through. */
   private readonly damaged = new Set<string>();
   /** Nodes that a fault hits at present: it may end them. */
   private readonly hit = new Set<string>();

@@ -141,9 +141,11 @@ const EXERCISES: Readonly<Record<Guarantee, (evidence: Evidence) => Exercise>> =
   },
   G8: ({ faults }) => {
     const damage = faults.filter(({ damaged }) => damaged).length;
+    const keys = faults.filter(({ damaged, kind }) => damaged && kind === 'damage').length;
+    const inKeys = keys === 0 ? '' : `, ${of(keys, 'of them flipped bits in keys')}`;
     return ifAny(
       damage,
-      `${of(damage, 'damages')} were found; no value was read that nobody wrote`,
+      `${of(damage, 'damages')} were found${inKeys}; no value was read that nobody wrote`,
       'nothing was damaged that anybody has met',
     );
   },

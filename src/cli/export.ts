@@ -35,7 +35,11 @@ export function rowLine(row: ScanRow, withKeys: boolean): string {
   return withKeys ? `{"key":${keyJson(row.key)},"value":${value},"version":${row.version}}` : value;
 }
 
-async function* exportLines(client: RingkeepClient, flags: ExportFlags): AsyncGenerator<string> {
+/** Yields the lines of an export, a page at a time. */
+export async function* exportLines(
+  client: RingkeepClient,
+  flags: Pick<ExportFlags, 'keyspace' | 'withKeys'>,
+): AsyncGenerator<string> {
   const partitions = await client.partitions();
   for (let partition = 0; partition < partitions; partition++) {
     for await (const page of client.pages({ partition, keyspace: flags.keyspace })) {

@@ -9,6 +9,7 @@ import { addBatchCommand } from './batch-command.ts';
 import { addBenchCommand } from './bench.ts';
 import { addChaosCommand } from './chaos.ts';
 import { addCheckHistoryCommand } from './check-history.ts';
+import { addDamageCommand } from './damage.ts';
 import { addExportCommand } from './export.ts';
 import { addHotCommand } from './hot.ts';
 import { addImportCommand } from './import/command.ts';
@@ -59,6 +60,7 @@ async function buildProgram(argv: readonly string[], done: (status: number) => v
   addHotCommand(program, done);
   addSaltCommands(program, done);
   addScrubCommand(program, done);
+  addDamageCommand(program, done);
   addAckCommand(program, done);
   addKeyCommands(program, done);
   addBatchCommand(program, done);

@@ -15,11 +15,14 @@ import { type ShownAcks, showAcks } from './ack.ts';
 import { type ClusterOptions, clusterStatus, count, statusAt, withCluster } from './common-options.ts';
 import { askMoves } from './moves.ts';
 import { EXIT, print, printJson, table } from './output.ts';
+import { damageIn, damageLines } from './shown-damage.ts';
 import { movesLines, openMoveText, type ShownMoves, showMoves } from './shown-moves.ts';
 import { askSalts, saltsTable, showSalts } from './shown-salts.ts';
 
 /** A node is asked for its figures for no longer than this. */
 const NODE_MS = 1_000;
+/** Findings of damage, and ranges of lost keys, that are shown of a node. */
+const DAMAGE_LINES_MAX = 3;
 
 const COLUMNS = `
 Of each node since its start: WRITTEN, bytes written to the WAL and to tables per byte of clients, from 1 MiB of these on;
@@ -98,22 +101,28 @@ export function storageIn(status: StatusReply): StorageFigures | null {
   return (JSON.parse(status.json) as { readonly storage?: StorageFigures }).storage ?? null;
 }
 
-/** Asks every node that is alive for its storage figures; one that does not answer in time is left out. Never rejects. */
-export async function askStorage(
+/** Asks every node that is alive for its status, and `takes` something of it; one that does not answer in time is left out. Never rejects. */
+export async function askNodes<T>(
   nodes: readonly Pick<NodeRecord, 'id' | 'clientAddress' | 'alive'>[],
   timeoutMs: number,
-): Promise<StorageByNode> {
-  const figures = new Map<string, StorageFigures>();
+  takes: (status: StatusReply) => T | null,
+): Promise<ReadonlyMap<string, T>> {
+  const answers = new Map<string, T>();
   const ask = async ({ id, clientAddress }: Pick<NodeRecord, 'id' | 'clientAddress'>): Promise<void> => {
     try {
-      const storage = storageIn(await statusAt(clientAddress, Math.min(timeoutMs, NODE_MS)));
-      if (storage !== null) figures.set(id, storage);
+      const answer = takes(await statusAt(clientAddress, timeoutMs));
+      if (answer !== null) answers.set(id, answer);
     } catch {
       // The router knows the rest; what only the node can tell is shown as not known.
     }
   };
   await Promise.all(nodes.filter(({ alive }) => alive).map(ask));
-  return figures;
+  return answers;
+}
+
+/** The same for the figures of their storage. */
+export function askStorage(nodes: Parameters<typeof askNodes>[0], timeoutMs: number): Promise<StorageByNode> {
+  return askNodes(nodes, Math.min(timeoutMs, NODE_MS), storageIn);
 }
 
 function showNode(
@@ -287,11 +296,23 @@ function text(status: ShownStatus, withPartitions: boolean): string {
 
 async function tellStatus(flags: StatusFlags): Promise<void> {
   const reply = await clusterStatus(flags);
-  const status = showStatus(reply, await askStorage(reply.topology?.nodes ?? [], flags.timeout));
+  const records = reply.topology?.nodes ?? [];
+  const [storage, reports] = await Promise.all([
+    askStorage(records, flags.timeout),
+    askNodes(records, Math.min(flags.timeout, NODE_MS), damageIn),
+  ]);
+  const status = showStatus(reply, storage);
+  const nodes = status.nodes.map((node) => ({ ...node, damage: reports.get(node.id) ?? null }));
+  const damage = nodes.flatMap((node) => damageLines(node.id, node.damage, DAMAGE_LINES_MAX));
   const [moves, salts] = await Promise.all([movesOf(flags), askSalts(flags)]);
-  if (flags.json) return printJson({ ...status, moves, salts: showSalts(salts) });
+  if (flags.json) return printJson({ ...status, nodes, moves, salts: showSalts(salts) });
   const salted = salts.length === 0 ? [] : ['', saltsTable(salts)];
-  const lines = [text(status, flags.partitions), ...salted, ...(moves === null ? [] : movesLines(moves))];
+  const lines = [
+    text(status, flags.partitions),
+    ...(damage.length === 0 ? [] : ['', ...damage]),
+    ...salted,
+    ...(moves === null ? [] : movesLines(moves)),
+  ];
   return print(lines.join('\n'));
 }
 

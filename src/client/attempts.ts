@@ -73,7 +73,8 @@ export function judge(operation: Operation, error: RingkeepError, context: Attem
   }
   if (operation.lastError === null || MEANINGFUL.has(error.code)) operation.lastError = error;
   const kind = retryClass(error.code);
-  if (kind === 'never') {
+  // What a partition's only replica has lost, nobody else will answer.
+  if (kind === 'never' || (error.code === 'DAMAGED' && error.voters === 1)) {
     const code = operation.applied ? 'ACK_NOT_REACHED' : error.code;
     return { kind: 'end', error: restate(operation, code, describe(error), error) };
   }

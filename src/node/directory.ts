@@ -9,18 +9,18 @@ import { NO_BYTES } from '../common/bytes.ts';
 import type { Finding } from '../common/damage.ts';
 import type { Log } from '../common/log.ts';
 import { type DirectoryLock, lockDirectory, makeDataDirectory, NodeDisk } from '../common/node-disk.ts';
+import { orDamage, removeStore, StoreDamage } from '../common/tables/files.ts';
 import type { Topology } from '../common/topology.ts';
 import type { NodeCoreOptions } from './core/api.ts';
 import type { Findings } from './damage/findings.ts';
 import { FATES, isHit, judge, type Verdict } from './damage/verdicts.ts';
-import { type Format, openFormat } from './format.ts';
+import { type Format, mendFormat, openFormat } from './format.ts';
 import { type LevelStore, openLevelStore } from './level-store.ts';
 import type { NodeOptions } from './options.ts';
 import { readTopology, TOPOLOGY_NAME } from './shell/topology-file.ts';
-import { orDamage, removeStore, StoreDamage } from './store/files.ts';
 import type { Mended } from './store/inspection.ts';
 import type { WalListener } from './wal/types.ts';
-import { type OpenedWal, openWal } from './wal/wal.ts';
+import { type OpenedWal, openWal, WAL_DEFAULTS } from './wal/wal.ts';
 
 const STORE = 'store';
 const SET_ASIDE = 'store.damaged-';
@@ -61,8 +61,13 @@ export class NodeDirectory {
     this.#lock = await lockDirectory(dataDirectory);
     const disk = new NodeDisk(dataDirectory);
     this.disk = disk;
-    this.format = openFormat(disk, { nodeId: id, newId: randomId });
     this.topology = readTopology(disk);
+    const wrong = mendFormat(
+      disk,
+      (own) => this.topology?.nodes.find(({ incarnation }) => incarnation === own)?.boot ?? 0,
+    );
+    this.format = openFormat(disk, { nodeId: id, newId: randomId, withCopy: true });
+    if (wrong !== null) this.#tell('format', wrong.file, wrong.problem, 'written anew from the other copy');
     if (this.topology === null && disk.existsSync(TOPOLOGY_NAME))
       this.#tell(
         'topology',
@@ -121,7 +126,8 @@ export class NodeDirectory {
   }
 
   #openWal(listener: WalListener): OpenedWal {
-    const { walSegmentBytes } = this.#options;
+    const { walSegmentBytes = WAL_DEFAULTS.segmentBytes, walReserveBytes = WAL_DEFAULTS.reserveBytes } =
+      this.#options;
     return openWal({
       disk: this.disk,
       directory: 'wal',
@@ -130,7 +136,7 @@ export class NodeDirectory {
         setTimeout(run, delayMs).unref();
       },
       listener,
-      options: walSegmentBytes === undefined ? {} : { segmentBytes: walSegmentBytes },
+      options: { segmentBytes: walSegmentBytes, reserveBytes: walReserveBytes },
     });
   }
 

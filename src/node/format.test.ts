@@ -3,7 +3,7 @@ import { Machine, meta } from '../../test/support/wal-machine.ts';
 import { RingkeepError } from '../common/errors.ts';
 import { createRandom } from '../common/random.ts';
 import { SimDisk } from '../common/sim-disk.ts';
-import { openFormat } from './format.ts';
+import { mendFormat, openFormat } from './format.ts';
 
 const disk = (random: () => number = () => 0.5) => new SimDisk(() => {}, random);
 let ids = 0;
@@ -152,13 +152,27 @@ describe('FORMAT', () => {
     expect(() => renewed.renew('another')).toThrow('another incarnation');
   });
 
-  test('is not opened again once it is condemned', () => {
+  test('is mended from its copy, unless that is of an earlier start', () => {
     const data = disk();
-    openFormat(data, { nodeId: 'n1', clusterId: 'c1', newId }).condemn('the store is damaged: block 7');
-    data.crash();
-    const again = () => openFormat(data, { nodeId: 'n1', newId });
-    expect(code(again)).toBe('DAMAGED');
-    expect(again).toThrow('the store is damaged: block 7; wipe the directory and let the node join anew');
+    const open = () => openFormat(data, { nodeId: 'n1', newId, withCopy: true });
+    const { incarnation } = open();
+    const first = data.readSync('FORMAT');
+    const harms = [
+      ['FORMAT', () => data.flipBit('FORMAT', 20, 1)],
+      ['FORMAT', () => data.removeSync('FORMAT')],
+      ['FORMAT', () => data.replaceSync('FORMAT', first)],
+      ['FORMAT.copy', () => data.flipBit('FORMAT.copy', 20, 1)],
+    ] as const;
+    for (const [at, [file, harm]] of harms.entries()) {
+      harm();
+      expect(mendFormat(data, () => 1)).toMatchObject({ file });
+      expect(open()).toMatchObject({ incarnation, boot: at + 2 });
+      expect(mendFormat(data, () => 1)).toBeNull();
+    }
+    const { boot } = openFormat(data, { nodeId: 'n1', newId });
+    data.flipBit('FORMAT', 20, 1);
+    expect(mendFormat(data, () => boot)).toBeNull();
+    expect(code(open)).toBe('DAMAGED');
   });
 
   test('binds to one cluster, once', () => {

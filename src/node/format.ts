@@ -6,6 +6,7 @@
  *      "admitted":{"boot":11,"run":"77d1…"},"runs":["c04e…"],"logEnd":4711}  (one line)
  *     crc32c 1a2b3c4d                                (of the first line without its end)
  *
+ * FORMAT.copy has the same, written right after it.
  * INVARIANT: boot and run are durable before they are returned: no two process starts share a run, and none share a boot
  * unless the directory is an old copy.
  * INVARIANT: cluster and node never change once written; the incarnation changes when the directory has turned out to be an
@@ -21,6 +22,7 @@ import { LOCK_NAME } from '../common/node-disk.ts';
 export const FORMAT_VERSION = 1;
 
 const FORMAT_NAME = 'FORMAT';
+const COPY_NAME = 'FORMAT.copy';
 /** What may lie in a directory that still counts as empty. */
 const IGNORED = new Set([LOCK_NAME, `${FORMAT_NAME}.tmp`, 'lost+found']);
 
@@ -34,8 +36,6 @@ interface FormatFields {
   readonly runs: readonly string[];
   /** Absent: the last start was admitted, or has not come as far as its WAL. */
   readonly logEnd?: number;
-  /** Absent: nothing is known to be damaged for good. */
-  readonly damaged?: string;
 }
 
 /** Starts since the last admitted one that a directory remembers. */
@@ -73,8 +73,6 @@ export interface Format {
    * it have added proves nothing: a copy of the directory would have added the same.
    */
   toldLogEnd(durableLsn: number): number;
-  /** Notes, durably, what is damaged so that the node cannot go on with this directory: it is not opened again. */
-  condemn(damaged: string): void;
   /** Gives the directory another incarnation, durably; the next start goes by it. */
   renew(incarnation: string): void;
 }
@@ -105,7 +103,7 @@ function decode(bytes: Uint8Array): FormatFields {
   } catch (cause) {
     throw damaged('cannot be parsed', cause);
   }
-  const { format, cluster, node, incarnation, boot, admitted, runs, logEnd, damaged: found } = fields;
+  const { format, cluster, node, incarnation, boot, admitted, runs, logEnd } = fields;
   if (!isCount(format)) throw damaged('names no version');
   if (format > FORMAT_VERSION) {
     throw new RingkeepError(
@@ -125,7 +123,6 @@ function decode(bytes: Uint8Array): FormatFields {
     admitted,
     runs,
     ...(logEnd === undefined ? {} : { logEnd }),
-    ...(found === undefined ? {} : { damaged: found }),
   };
 }
 
@@ -136,6 +133,35 @@ function readFields(disk: Disk): FormatFields | null {
     if (error instanceof DiskError && error.code === 'ENOENT') return null;
     throw error;
   }
+}
+
+/** The fields in a file, or what is wrong with it. */
+function lookAt(disk: Disk, name: string): FormatFields | string {
+  if (!disk.existsSync(name)) return 'it is missing';
+  try {
+    return decode(disk.readSync(name));
+  } catch (error) {
+    if (error instanceof RingkeepError && error.code === 'DAMAGED') return 'it fails its checksum';
+    if (error instanceof DiskError && error.code === 'EIO') return 'the disk cannot read it';
+    throw error;
+  }
+}
+
+/**
+ * Puts the copy in the place of a FORMAT that is damaged, missing or older, and returns what was wrong with either; `openFormat` writes
+ * the copy anew. A build that keeps no copy leaves an old one behind: it is not used below `knownBoot` of its incarnation.
+ */
+export function mendFormat(
+  disk: Disk,
+  knownBoot: (incarnation: string) => number,
+): { file: string; problem: string } | null {
+  if (!disk.existsSync(COPY_NAME)) return null;
+  const [first, copy] = [lookAt(disk, FORMAT_NAME), lookAt(disk, COPY_NAME)];
+  if (typeof copy === 'string') return { file: COPY_NAME, problem: copy };
+  if (copy.boot < knownBoot(copy.incarnation)) return null;
+  if (typeof first !== 'string' && (first.boot >= copy.boot || first.node !== copy.node)) return null;
+  disk.replaceSync(FORMAT_NAME, encode(copy));
+  return { file: FORMAT_NAME, problem: typeof first === 'string' ? first : 'it is of an earlier start' };
 }
 
 function requireCluster(found: string, wanted: string): void {
@@ -170,13 +196,17 @@ function requireOwn(disk: Disk, found: FormatFields | null, nodeId: string, clus
  */
 export function openFormat(
   disk: Disk,
-  options: { readonly nodeId: string; readonly clusterId?: string; readonly newId: () => string },
+  options: {
+    readonly nodeId: string;
+    readonly clusterId?: string;
+    readonly newId: () => string;
+    readonly withCopy?: boolean;
+  },
 ): Format {
   const { nodeId, clusterId = '', newId } = options;
   assert(nodeId !== '', 'a node has an id');
   const found = readFields(disk);
   requireOwn(disk, found, nodeId, clusterId);
-  if (found?.damaged !== undefined) throw new RingkeepError('DAMAGED', `${found.damaged}; ${WIPE}`);
   let fields: FormatFields = {
     format: FORMAT_VERSION,
     cluster: found?.cluster || clusterId,
@@ -187,11 +217,12 @@ export function openFormat(
     runs: [...(found?.runs ?? []), newId()].slice(-RUNS_MAX),
     ...(found?.logEnd === undefined ? {} : { logEnd: found.logEnd }),
   };
-  disk.replaceSync(FORMAT_NAME, encode(fields));
   const save = (changed: FormatFields): void => {
     disk.replaceSync(FORMAT_NAME, encode(changed));
+    if (options.withCopy === true) disk.replaceSync(COPY_NAME, encode(changed));
     fields = changed;
   };
+  save(fields);
   return {
     nodeId,
     incarnation: fields.incarnation,
@@ -220,9 +251,6 @@ export function openFormat(
     },
     toldLogEnd(durableLsn: number): number {
       return fields.logEnd ?? durableLsn;
-    },
-    condemn(damaged: string): void {
-      save({ ...fields, damaged });
     },
     renew(wanted: string): void {
       assert(wanted !== fields.incarnation, 'a renewed directory has another incarnation');

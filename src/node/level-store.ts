@@ -22,11 +22,11 @@ import {
   readFigures,
   toDiskError,
 } from '../common/leveldb.ts';
+import { StoreDamage, StoreFiles } from '../common/tables/files.ts';
+import { manifestName } from '../common/tables/manifest.ts';
 import { closedError, RangeRemoval } from './range-removal.ts';
 import { type BatchFigures, BatchTimes } from './storage-figures.ts';
-import { StoreDamage, StoreFiles } from './store/files.ts';
 import { type Inspected, inspect } from './store/inspection.ts';
-import { manifestName } from './store/manifest.ts';
 import { LEVEL_STORE_DEFAULTS, type LevelStoreOptions } from './store/options.ts';
 import { StoreReader } from './store/reader.ts';
 import type { Page, PageRange, RowRange, Store, StoreView, StoreWrite } from './store.ts';

@@ -10,6 +10,7 @@ import { hotFigures, hotJson } from '../common/hot.ts';
 import { createHttpServer, type HttpServer } from '../common/http.ts';
 import * as limits from '../common/limits.ts';
 import { createLog, type Log } from '../common/log.ts';
+import type { StoreDamage } from '../common/tables/files.ts';
 import type { Topology } from '../common/topology.ts';
 import type { NodeStatus } from '../common/wire/admin-messages.ts';
 import { advertisedLoopback, checkOwnAddresses } from '../common/wire/advertised.ts';
@@ -33,7 +34,6 @@ import { ReplicaWatch } from './shell/replica-watch.ts';
 import { adminService, hotOf, Sessions, TopologyWatchers } from './shell/services.ts';
 import { TopologyFile } from './shell/topology-file.ts';
 import { type StorageFigures, storageFigures } from './storage-figures.ts';
-import type { StoreDamage } from './store/files.ts';
 
 export type { RunningNode };
 
@@ -233,6 +233,7 @@ class NodeShell {
           this.directory.store,
           () => this.status(),
           () => ({ ...this.figures(), storage: this.storage(), damage: this.desk.report() }),
+          (partitions) => this.desk.giveUp(partitions),
         ),
       },
     });

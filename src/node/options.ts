@@ -30,6 +30,8 @@ export interface NodeOptions {
   readonly checkpointBytes?: number;
   readonly walRetentionBytes?: number;
   readonly walSegmentBytes?: number;
+  /** Space that the WAL holds back for promises on a full disk; more than a segment. */
+  readonly walReserveBytes?: number;
   readonly sessionWindowMs?: number;
   readonly idempotencyMs?: number;
   /** Time between two scrubs of a partition. */

@@ -16,7 +16,9 @@ import { crc32c } from '../common/crc32c.ts';
 import type { DiskErrorCode } from '../common/disk.ts';
 import { assert, type ErrorCode, RingkeepError } from '../common/errors.ts';
 import { hashBytes } from '../common/hash.ts';
-import { type LevelDatabase, openLevel, toDiskError } from '../common/leveldb.ts';
+import { isCorruption, type LevelDatabase, openLevel, toDiskError } from '../common/leveldb.ts';
+import { StoreDamage } from '../common/tables/files.ts';
+import { checkDatabase } from '../common/tables/table-check.ts';
 import type { StoreChange, StoreEntry, StoreKey } from './controller/types.ts';
 import {
   type CasAnswer,
@@ -108,7 +110,13 @@ function toHex(digest: bigint): string {
 }
 
 function damaged(what: string): RingkeepError {
-  return new RingkeepError('DAMAGED', `topology store: ${what}; restore it from a backup`);
+  return new RingkeepError('DAMAGED', `topology store: ${what}`);
+}
+
+/** Tells whether a store was not opened for its bytes: LevelDB calls a lack of permission or of descriptors an I/O error too. */
+export function isDamage(error: unknown): error is RingkeepError {
+  if (!(error instanceof RingkeepError) || error.code !== 'DAMAGED') return false;
+  return error.cause === undefined || error.cause instanceof StoreDamage || isCorruption(error);
 }
 
 const OPEN_CODES: Partial<Record<DiskErrorCode, ErrorCode>> = {
@@ -141,6 +149,8 @@ export async function openEmbeddedTopologyStore(
 ): Promise<EmbeddedTopologyStore> {
   let database: LevelDatabase | null = null;
   try {
+    // LevelDB may end the process where it reads a damaged table.
+    await checkDatabase(directory);
     database = await openLevel(directory, SIZES);
     const rows = await database.iterator().all();
     if (rows.length === 0) {

@@ -13,7 +13,7 @@ import { askHot, hotFigures, hotJson } from '../common/hot.ts';
 import { createHttpServer, type Health, type HttpServer } from '../common/http.ts';
 import * as limits from '../common/limits.ts';
 import { createLog, type Log, type LogLevel } from '../common/log.ts';
-import { makeDataDirectory } from '../common/node-disk.ts';
+import { makeDataDirectory, NodeDisk } from '../common/node-disk.ts';
 import { createRandom } from '../common/random.ts';
 import { ACK_DEFAULTS, type AckLevel, type NodeRecord, type Topology } from '../common/topology.ts';
 import { parseAddress } from '../common/wire/address.ts';
@@ -29,7 +29,12 @@ import { ClusterScrubs } from './cluster-scrubs.ts';
 import { Controller } from './controller/controller.ts';
 import type { BootstrapOptions, ControllerOptions, ControllerStatus } from './controller/types.ts';
 import { ControllerShell, type NodeProtocol } from './controller-shell.ts';
-import { type EmbeddedTopologyStore, openEmbeddedTopologyStore } from './embedded-topology-store.ts';
+import {
+  type EmbeddedTopologyStore,
+  type EmbeddedTopologyStoreOptions,
+  isDamage,
+  openEmbeddedTopologyStore,
+} from './embedded-topology-store.ts';
 import { RequestProxy } from './proxy.ts';
 import type { ProxyLimits, ProxyStats } from './proxy-options.ts';
 import { createRouterMetrics } from './router-metrics.ts';
@@ -406,7 +411,7 @@ export async function startRouter(options: RouterOptions): Promise<RunningRouter
   ).with({ node: options.id ?? 'router' });
   makeDataDirectory(options.dataDirectory);
   let shell: RouterShell | undefined;
-  const store = await openEmbeddedTopologyStore(join(options.dataDirectory, 'topology'), {
+  const store = await openStore(options.dataDirectory, log, {
     onFailed: (cause) => shell?.failStop(new FailStop('the topology store cannot be written', cause)),
   });
   shell = new RouterShell(options, bootstrap, store, log);
@@ -416,4 +421,24 @@ export async function startRouter(options: RouterOptions): Promise<RunningRouter
     await shell.stop(0);
     throw error;
   }
+}
+
+/** Opens the topology store. A damaged one is set aside for an empty one, which the controller fills from the promises of the nodes. */
+async function openStore(
+  directory: string,
+  log: Log,
+  options: EmbeddedTopologyStoreOptions,
+): Promise<EmbeddedTopologyStore> {
+  const file = 'topology';
+  const open = () => openEmbeddedTopologyStore(join(directory, file), options);
+  return open().catch((error: unknown) => {
+    if (!isDamage(error)) throw error;
+    const aside = `${file}.damaged-${Date.now()}`;
+    const disk = new NodeDisk(directory);
+    disk.renameSync(file, aside);
+    disk.syncDirectorySync('');
+    const action = `set aside as ${join(directory, aside)}; rebuilt from what the nodes know`;
+    log.error('damage_found', { kind: 'topology', file, problem: error.message, action });
+    return open();
+  });
 }

@@ -125,7 +125,7 @@ it('a directory of another version, node or cluster is left alone, and says so',
   expect(await nodeEnd('n9', third!.data, router.address)).toBe('WRONG_NODE');
   await rewriteFormat(third!.data, { format: 2 });
   expect(await nodeEnd('n3', third!.data, router.address)).toBe('FORMAT_TOO_NEW');
-  await writeFile(join(third!.data, 'FORMAT'), 'not a format\n');
+  for (const name of ['FORMAT', 'FORMAT.copy']) await writeFile(join(third!.data, name), 'not a format\n');
   expect(await nodeEnd('n3', third!.data, router.address)).toBe('DAMAGED');
   const foreign = join(cluster.directory, 'foreign');
   await mkdir(foreign);

@@ -1,10 +1,12 @@
 /**
  * Faults of data directories that need no privileges: a node is killed, something is done to its files, and it is started
- * again. All of them are found out by the node or the controller, and the replica, or all of the node's, come back under new ids.
+ * again. All of them are found out by the node or the controller, and replicas that have lost something come back under new ids.
  */
-import { cp, open, readdir, rename, rm, stat } from 'node:fs/promises';
+import { cp, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { RingkeepError } from '../../common/errors.ts';
+import { StoreFiles } from '../../common/tables/files.ts';
+import { CHECKED_NAME, decodeChecked, tableName } from '../../common/tables/manifest.ts';
 import {
   type ActiveFault,
   ANYWHERE,
@@ -17,6 +19,7 @@ import {
 } from '../fault.ts';
 import { type ClusterProcess, eventually, STEP_MS } from '../process.ts';
 import { revive } from '../recovery.ts';
+import { bitIn } from '../table-parts.ts';
 
 const CONFIRM_MS = 15_000;
 
@@ -43,12 +46,12 @@ async function filesOf(directory: string, suffix: RegExp): Promise<{ path: strin
 }
 
 /** Flips one bit of a file. */
-async function flipBit(path: string, at: number): Promise<string> {
+async function flipBit(path: string, at: number, mask = 0x10): Promise<string> {
   const file = await open(path, 'r+');
   try {
     const byte = Buffer.alloc(1);
     await file.read(byte, 0, 1, at);
-    byte[0]! ^= 0x10;
+    byte[0]! ^= mask;
     await file.write(byte, 0, 1, at);
     await file.sync();
   } finally {
@@ -69,20 +72,13 @@ async function whileDown(
   node: ClusterProcess,
   act: (node: ClusterProcess) => Promise<string>,
   { events, optional = false, signal = 'SIGKILL' }: Notice,
-  destroys: boolean,
 ): Promise<ActiveFault> {
-  // Only who has lost something may be emptied: anybody else has to start with what it has.
-  const again = async (): Promise<boolean> => {
-    if (destroys) return revive(node);
-    if (!node.running) await node.start();
-    return false;
-  };
   await (signal === 'SIGTERM' ? node.end() : node.kill(signal));
   let what: string;
   try {
     what = await act(node);
   } catch (error) {
-    await again();
+    await revive(node);
     throw error;
   }
   const witnesses = [node, cluster.router];
@@ -91,7 +87,7 @@ async function whileDown(
     `a notice of ${what}`,
     async (missing) => {
       // It ends by itself at some of them; whoever watches over it starts it again.
-      if (!node.running && (await again())) return `${what}: it refuses to start, and is emptied`;
+      await revive(node);
       const now = await countOf(witnesses, events);
       return now > before ? `${what}: ${events.join(' or ')}` : missing('none yet');
     },
@@ -103,7 +99,7 @@ async function whileDown(
   confirmed.catch(() => {});
   const undo = async (): Promise<void> => {
     await confirmed.catch(() => {});
-    await again();
+    await revive(node);
   };
   return { target: node.name, cutOff: [], confirmed, undo };
 }
@@ -115,13 +111,7 @@ function directoryFault(
   notice: Notice,
 ): FaultDriver {
   const inject = async (context: FaultContext): Promise<ActiveFault> =>
-    whileDown(
-      context,
-      await pickNode(context),
-      (node) => act(node, context),
-      notice,
-      fault.destroys === true,
-    );
+    whileDown(context, await pickNode(context), (node) => act(node, context), notice);
   const missing = fault.destroys === true ? missingVoters : ANYWHERE;
   return { ...fault, family: 'disk', group: 'restart', missing, inject };
 }
@@ -156,7 +146,7 @@ const flipTable = directoryFault(
     kind: 'flip-table',
     destroys: true,
     damages: true,
-    text: 'one node is ended and a bit of a table of its store flipped, which a read or the scrub finds',
+    text: 'one node is ended and a bit of a table of its store flipped',
   },
   async (node, { random }) => {
     const files = await filesOf(join(node.data, 'store'), /\.ldb$/);
@@ -164,7 +154,26 @@ const flipTable = directoryFault(
     const { path, bytes } = pick(random, files.slice(0, 3));
     return flipBit(path, random.integer(Math.max(1, Math.floor(bytes * 0.8))));
   },
-  { events: ['replica_damaged', 'node_failed'], optional: true, signal: 'SIGTERM' },
+  { events: ['damage_found'], optional: true, signal: 'SIGTERM' },
+);
+
+const flipKey = directoryFault(
+  {
+    kind: 'damage',
+    destroys: true,
+    damages: true,
+    text: 'one node is ended and a bit of a key in a table flipped, which would hide its row',
+  },
+  async (node, { random }) => {
+    const files = new StoreFiles(join(node.data, 'store'));
+    const { tables } = decodeChecked(await files.read(CHECKED_NAME));
+    if (tables.length === 0) throw new RingkeepError('NOT_READY', 'there is no table');
+    const path = join(files.directory, tableName(pick(random, tables)));
+    const bit = bitIn(await readFile(path), 'keys', random);
+    if (bit === null) throw new RingkeepError('NOT_READY', 'no key was found');
+    return `${await flipBit(path, bit.at, bit.mask)}, in a key`;
+  },
+  { events: ['damage_found'], signal: 'SIGTERM' },
 );
 
 const flipManifest = directoryFault(
@@ -179,7 +188,7 @@ const flipManifest = directoryFault(
     if (file === undefined) throw new RingkeepError('NOT_READY', 'there is no manifest');
     return flipBit(file.path, random.integer(file.bytes));
   },
-  { events: ['replica_damaged', 'node_failed'], optional: true },
+  { events: ['damage_found'], optional: true },
 );
 
 const tornTail = directoryFault(
@@ -213,7 +222,7 @@ const lostFile = directoryFault(
     return `without ${path.split('/').slice(-2).join('/')}`;
   },
   {
-    events: ['node_failed', 'replica_damaged', 'wal_problem', 'node_rolled_back'],
+    events: ['damage_found', 'wal_problem', 'node_rolled_back'],
     optional: true,
     signal: 'SIGTERM',
   },
@@ -239,7 +248,7 @@ const oldCopy: FaultDriver = {
       await rename(copy, victim.data);
       return 'an old copy';
     };
-    return whileDown(context, node, putBack, { events: ['node_rolled_back'] }, true);
+    return whileDown(context, node, putBack, { events: ['node_rolled_back'] });
   },
 };
 
@@ -248,6 +257,7 @@ export const DIRECTORY_FAULTS: readonly FaultDriver[] = [
   wipe,
   flipWal,
   flipTable,
+  flipKey,
   flipManifest,
   tornTail,
   lostFile,

@@ -7,6 +7,7 @@
  * INVARIANT: bad lines are counted with the position they are before: resuming neither forgets one nor counts one twice.
  */
 import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { crc32c } from '../../common/crc32c.ts';
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import { type Line, type Position, START } from './line-splitter.ts';
 import type { RecordCodec } from './records.ts';
@@ -42,6 +43,8 @@ export const NOTHING_DONE: Done = { ...START, bad: 0, badLines: [] };
 
 interface Saved extends ImportIdentity, Done {
   readonly format: number;
+  /** CRC32C of the JSON of all the rest; absent in those of earlier builds. */
+  readonly crc?: number;
 }
 
 /** The finished beginning of an input whose lines end in any order. */
@@ -105,6 +108,10 @@ export class DonePrefix {
   }
 }
 
+function crcOf(saved: Partial<Saved>): number {
+  return crc32c(Buffer.from(JSON.stringify(saved)));
+}
+
 function isDone({ number, end, checksum, bad, badLines }: Partial<Saved>): boolean {
   const counts = [number, end, checksum, bad].every((n) => Number.isSafeInteger(n) && (n ?? -1) >= 0);
   return counts && Array.isArray(badLines);
@@ -122,7 +129,7 @@ export class Checkpoint {
 
   /**
    * Returns what was done when the import was interrupted, or null if there is no checkpoint or it is of another import.
-   * @throws RingkeepError INVALID_ARGUMENT if the file is there and is no checkpoint
+   * @throws RingkeepError INVALID_ARGUMENT if the file is there and is no checkpoint, DAMAGED if it fails its checksum
    */
   read(): Done | null {
     let text: string;
@@ -153,6 +160,9 @@ export class Checkpoint {
         `${this.path} is no import checkpoint; remove it to start anew`,
       );
     }
+    const { crc, ...rest } = saved;
+    if (crc !== undefined && crc !== crcOf(rest))
+      throw new RingkeepError('DAMAGED', `${this.path} fails its checksum; remove it to start anew`);
     return saved as Saved;
   }
 
@@ -160,7 +170,7 @@ export class Checkpoint {
   write(done: Done): void {
     const { number, end, checksum, bad, badLines } = done;
     const saved: Saved = { format: FORMAT, ...this.#identity, number, end, checksum, bad, badLines };
-    writeFileSync(`${this.path}.tmp`, `${JSON.stringify(saved)}\n`);
+    writeFileSync(`${this.path}.tmp`, `${JSON.stringify({ ...saved, crc: crcOf(saved) })}\n`);
     renameSync(`${this.path}.tmp`, this.path);
   }
 

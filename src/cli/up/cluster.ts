@@ -7,6 +7,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { Ack } from '../../client/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import type { LogLevel } from '../../common/log.ts';
+import { quorumSize } from '../../common/topology.ts';
 import type { StatusReply } from '../../common/wire/admin-messages.ts';
 import { statusAt } from '../common-options.ts';
 import { obstaclesIn } from '../status.ts';
@@ -40,6 +41,10 @@ export interface ReadyCluster {
   readonly routers: readonly RunningProcess[];
 }
 
+/** What whoever has called `up` has to put right: a directory that is not this cluster's to use. */
+const MISTAKES: ReadonlySet<string> = new Set(['DIRECTORY_IN_USE', 'FORMAT_TOO_NEW', 'WRONG_CLUSTER']);
+/** Once a quorum runs, the other nodes are waited for so long. */
+const LATE_NODE_MS = 15_000;
 const STATUS_POLL_MS = 100;
 const SCALE_POLL_MS = 500;
 const STATUS_TIMEOUT_MS = 1_000;
@@ -60,6 +65,8 @@ export class Cluster {
   readonly #router: Supervised;
   readonly #reporter: ProcessReporter;
   #nodes: Supervised[] = [];
+  /** Those that the start does not wait for. */
+  readonly #without = new Set<Supervised>();
   #stopping: Promise<void> | null = null;
   #scaling: NodeJS.Timeout | undefined;
   /** The router's. */
@@ -81,17 +88,46 @@ export class Cluster {
     this.#nodes = this.#layout
       .nodeNames()
       .map((name) => new Supervised(this.#nodeSpec(name, router.address), this.#reporter));
-    const refused = Promise.race(this.#nodes.map((node) => node.refused));
-    await this.#unless(refused, Promise.all(this.#nodes.map((node) => node.start())));
+    const started = Promise.all(this.#nodes.map((node) => this.#startNode(node)));
+    const refusals = Promise.race(this.#nodes.map((node) => node.refused));
+    const refused = Promise.race([refusals, started.then(() => refusals)]);
+    await this.#unless<unknown>(refused, this.#dispensable === 0 ? started : this.#whenQuorumRuns());
     const clusterId = await this.#unless(refused, this.#whenWritable());
     this.#layout.save(this.#addresses(), true);
     this.#watch();
     return {
       url: `ringkeep://${router.address}`,
       clusterId,
-      nodes: this.#nodes.map((node) => this.#shown(node)),
+      nodes: this.#nodes.filter(({ running }) => running !== null).map((node) => this.#shown(node)),
       routers: [this.#shown(this.#router)],
     };
+  }
+
+  /** Nodes that it can start without: every partition has a quorum on the others. */
+  get #dispensable(): number {
+    const { existed, shape } = this.#layout;
+    return existed ? shape.replicationFactor - quorumSize(shape.replicationFactor) : 0;
+  }
+
+  async #startNode(node: Supervised): Promise<void> {
+    try {
+      await node.start();
+    } catch (error) {
+      const isMistake = error instanceof RingkeepError && MISTAKES.has(error.code);
+      if (isMistake || this.#stopping !== null || this.#without.size >= this.#dispensable) throw error;
+      this.#goOnWithout(node, textOf(error));
+      node.keepTrying();
+    }
+  }
+
+  #goOnWithout(node: Supervised, reason: string): void {
+    this.#without.add(node);
+    this.#reporter.failed(node.spec.name, reason);
+  }
+
+  async #whenQuorumRuns(): Promise<void> {
+    const away = (): number => this.#nodes.filter(({ running }) => running === null).length;
+    while (this.#stopping === null && away() > this.#dispensable) await delay(STATUS_POLL_MS);
   }
 
   /** Does what `ringkeep scale` asks for, one thing after the other. */
@@ -242,7 +278,11 @@ export class Cluster {
   /** Resolves with the cluster's id once it takes writes. */
   async #whenWritable(): Promise<string> {
     const until = performance.now() + this.#flags.startMs;
+    const lateAt = performance.now() + Math.min(LATE_NODE_MS, this.#flags.startMs / 2);
     for (;;) {
+      const late = this.#nodes.filter((node) => node.running === null && !this.#without.has(node));
+      if (performance.now() > lateAt && this.#without.size + late.length <= this.#dispensable)
+        for (const node of late) this.#goOnWithout(node, `it is not ready yet; see ${node.spec.logPath}`);
       const { status, missing } = await this.#look();
       if (missing === null) return status?.topology?.clusterId ?? '';
       if (this.#stopping !== null) throw new RingkeepError('SHUTTING_DOWN', 'stopped while starting');
@@ -258,7 +298,8 @@ export class Cluster {
     const router = this.#router.running;
     if (router === null) return { status: null, missing: 'the router does not run' };
     const pids = new Map<string, number>();
-    for (const { spec, running } of this.#nodes) pids.set(spec.name, running?.pid ?? 0);
+    for (const node of this.#nodes)
+      if (node.running !== null || !this.#without.has(node)) pids.set(node.spec.name, node.running?.pid ?? 0);
     try {
       const status = await statusAt(router.address, STATUS_TIMEOUT_MS);
       return { status, missing: whatIsMissing(status.topology, pids, obstaclesIn(status).reasons) };

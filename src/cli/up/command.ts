@@ -84,9 +84,10 @@ function greeting(layout: Layout, ready: ReadyCluster): string {
     : 'kept when this ends; --ephemeral for a throw-away';
   const copies = replicationFactor === 1 ? 'on one node, without a copy' : `on ${replicationFactor} nodes`;
   const counted = nodes === 1 ? '1 node' : `${nodes} nodes`;
+  const running = ready.nodes.length < nodes ? `${ready.nodes.length} of ` : '';
   return [
     '',
-    `Ringkeep is ready: ${counted}, ${partitions} partitions, each ${copies}.`,
+    `Ringkeep is ready: ${running}${counted}, ${partitions} partitions, each ${copies}.`,
     '',
     `  URL    ${ready.url}`,
     `  Data   ${shortPath(layout.directory)} (${kept})`,

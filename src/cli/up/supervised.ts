@@ -98,6 +98,11 @@ export class Supervised {
     throw new RingkeepError('SHUTTING_DOWN', 'stopped while starting');
   }
 
+  /** After a first start that has failed: goes on trying, as after any later end. */
+  keepTrying(): void {
+    if (this.#child !== null) this.#kept = this.#keep(this.#child);
+  }
+
   /** Starts it no more when it ends. */
   leave(): void {
     this.#stop.abort();

@@ -69,6 +69,15 @@ export interface HashRequest {
   hello: Hello | null;
   partition: number;
 }
+
+export interface GiveUpRequest {
+  hello: Hello | null;
+  partitions: readonly number[];
+}
+
+export interface GiveUpReply {
+  ranges: number;
+}
 export interface HashReply {
   replica: string;
   appliedIndex: number;

@@ -331,6 +331,8 @@ export const grpcConnector: Connector = {
   subscribePeer,
   adminStatus: (address, hello, timeoutMs) =>
     once(address, (channel) => channel.unary(methods.status, { hello }, timeoutMs)),
+  giveUp: (address, hello, partitions, timeoutMs) =>
+    once(address, (channel) => channel.unary(methods.giveUp, { hello, partitions }, timeoutMs)),
   hashPartition: (address, hello, partition, timeoutMs) =>
     once(address, (channel) => channel.unary(methods.hashPartition, { hello, partition }, timeoutMs)),
   setAck: (address, hello, change, timeoutMs) =>

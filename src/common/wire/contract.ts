@@ -9,6 +9,7 @@
 import type { RingkeepError } from '../errors.ts';
 import type { AckDefaults, Topology } from '../topology.ts';
 import type {
+  GiveUpReply,
   HashReply,
   HotReply,
   MovesReply,
@@ -147,6 +148,13 @@ export interface Connector {
   adminStatus(address: string, hello: Hello, timeoutMs: number): Promise<StatusReply>;
   /** Asks a node for the hash of a partition's rows. Rejects with RingkeepError. */
   hashPartition(address: string, hello: Hello, partition: number, timeoutMs: number): Promise<HashReply>;
+  /** Has a node give up the keys that it has lost of partitions. Rejects with RingkeepError. */
+  giveUp(
+    address: string,
+    hello: Hello,
+    partitions: readonly number[],
+    timeoutMs: number,
+  ): Promise<GiveUpReply>;
   /** Sets a default acknowledgement level on a router; see `AdminHandler.setAck`. Rejects with RingkeepError. */
   setAck(address: string, hello: Hello, change: AckChange, timeoutMs: number): Promise<AckDefaults>;
   /** Asks a router for something of moves; see `AdminHandler.moves`. Rejects with RingkeepError. */
@@ -271,6 +279,8 @@ export interface AdminHandler {
   status(peer: Peer): Promise<StatusReply>;
   /** Rejects with RingkeepError. */
   hashPartition(peer: Peer, partition: number): Promise<HashReply>;
+  /** Of nodes only. Resolves once it is durable. Rejects with RingkeepError. */
+  giveUp?(peer: Peer, partitions: readonly number[]): Promise<GiveUpReply>;
   /** Resolves with all defaults once the change is durable. The change is decoded, not validated. Rejects with RingkeepError. */
   setAck(peer: Peer, change: AckChange): Promise<AckDefaults>;
   /** Resolves with how moves stand, once a change is durable. The request is decoded, not validated. Rejects with RingkeepError. */

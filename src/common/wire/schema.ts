@@ -13,6 +13,8 @@ import { assert } from '../errors.ts';
 import { MESSAGE_ITEMS_MAX } from '../limits.ts';
 import type { AckDefaults } from '../topology.ts';
 import type {
+  GiveUpReply,
+  GiveUpRequest,
   HashReply,
   HashRequest,
   HotReply,
@@ -216,6 +218,7 @@ export const methods = {
   attach: method<NodeMessage, ControllerMessage>(services.control, 'Attach'),
   subscribe: method<Hello, PeerBatch>(services.replication, 'Subscribe'),
   status: method<{ hello: Hello | null }, StatusReply>(services.admin, 'Status'),
+  giveUp: method<GiveUpRequest, GiveUpReply>(services.admin, 'GiveUp'),
   hashPartition: method<HashRequest, HashReply>(services.admin, 'HashPartition'),
   setAck: method<SetAckRequest, AckDefaults>(services.admin, 'SetAck'),
   moves: method<MovesRequest, MovesReply>(services.admin, 'Moves'),

@@ -24,6 +24,8 @@ import * as limits from '../limits.ts';
 import type { AckDefaults } from '../topology.ts';
 import { type Address, formatAddress, parseAddress } from './address.ts';
 import type {
+  GiveUpReply,
+  GiveUpRequest,
   HashReply,
   HashRequest,
   HotReply,
@@ -304,6 +306,9 @@ class GrpcServer implements WireServer, StreamHost {
   }
 
   #addAdmin(handler: AdminHandler): void {
+    const giveUp =
+      handler.giveUp ??
+      (() => Promise.reject(new RingkeepError('INVALID_ARGUMENT', 'a router has no keys: ask a node')));
     this.#server.addService(schema.admin, {
       Status: (
         call: ServerUnaryCall<{ hello: Hello | null }, StatusReply>,
@@ -312,6 +317,10 @@ class GrpcServer implements WireServer, StreamHost {
       HashPartition: (call: ServerUnaryCall<HashRequest, HashReply>, callback: sendUnaryData<HashReply>) =>
         this.#admitUnary(callback, (done) =>
           serveAdmin(call, this, (peer) => handler.hashPartition(peer, call.request.partition), done),
+        ),
+      GiveUp: (call: ServerUnaryCall<GiveUpRequest, GiveUpReply>, callback: sendUnaryData<GiveUpReply>) =>
+        this.#admitUnary(callback, (done) =>
+          serveAdmin(call, this, (peer) => giveUp(peer, call.request.partitions), done),
         ),
       SetAck: (call: ServerUnaryCall<SetAckRequest, AckDefaults>, callback: sendUnaryData<AckDefaults>) =>
         this.#admitUnary(callback, (done) =>

@@ -143,8 +143,10 @@ export function adminService(
   store: Store,
   own: () => NodeStatus,
   figures: () => object,
+  giveUp: (partitions: readonly number[]) => Promise<number>,
 ): AdminHandler {
   return {
+    giveUp: async (_peer, partitions) => ({ ranges: await giveUp(partitions) }),
     status: async () => ({
       topology: engine.core.topology(),
       nodes: [own()],

@@ -4,8 +4,8 @@
  * INVARIANT: LevelDB is opened on whole files only.
  * INVARIANT: where rows are cut out, CHECKED says so durably before the bytes that showed it go.
  */
-import type { RowRange } from '../store.ts';
-import { orDamage, StoreDamage, type StoreFiles } from './files.ts';
+
+import { orDamage, StoreDamage, type StoreFiles } from '../../common/tables/files.ts';
 import {
   CHECKED_NAME,
   type Checked,
@@ -20,8 +20,9 @@ import {
   type TableEntry,
   type TableList,
   tableName,
-} from './manifest.ts';
-import { checkTable, type TableParts } from './table-check.ts';
+} from '../../common/tables/manifest.ts';
+import { checkNamed, type TableParts } from '../../common/tables/table-check.ts';
+import type { RowRange } from '../store.ts';
 import { mendTable, PAGE_BYTES } from './table-mend.ts';
 
 /** Tables that are read side by side: the disk works while the event loop sums up. */
@@ -89,9 +90,7 @@ class Inspection {
 
   /** What LevelDB would go by; null: that is damaged, and `own` stands for it. */
   async #levelList(own: Checked | null): Promise<TableList | null> {
-    const isNew =
-      own === null && ![...this.#names].some((name) => name === CURRENT_NAME || name.endsWith('.ldb'));
-    if (isNew) return { ...emptyList(0), sequence: 0 };
+    if (own === null && !this.#files.hasDatabase()) return { ...emptyList(0), sequence: 0 };
     const list = await orDamage(this.#readManifest(own));
     if (!(list instanceof StoreDamage)) return list;
     if (own === null) throw list;
@@ -141,17 +140,12 @@ class Inspection {
     const queue = tables.values();
     const reader = async (): Promise<void> => {
       for (const table of queue) {
-        const found = await orDamage(this.#checkOne(table));
+        const found = await orDamage(checkNamed(this.#files, table));
         if (found instanceof StoreDamage) this.#damaged.set(table.number, found);
         else this.#parts.set(table.number, found);
       }
     };
     await Promise.all(Array.from({ length: READERS }, reader));
-  }
-
-  async #checkOne(table: TableEntry): Promise<TableParts> {
-    const file = this.#files.open(tableName(table));
-    return checkTable(file, table).finally(() => file.close());
   }
 
   /** What the disk gives of a file; zeroes for the pages that it does not. */
@@ -210,7 +204,7 @@ class Inspection {
     if (table === null) return null;
     const entry = { ...table.entry, number };
     await this.#files.replace(tableName(entry), table.bytes);
-    this.#parts.set(number, await this.#checkOne(entry));
+    this.#parts.set(number, await checkNamed(this.#files, entry));
     return entry;
   }
 }

@@ -5,9 +5,7 @@
  * INVARIANT: the tables that CHECKED names keep their bytes, by a second name, until it names others.
  */
 import { crc32c } from '../../common/crc32c.ts';
-import type { RowRange } from '../store.ts';
-import { type OpenFile, StoreDamage, type StoreFiles } from './files.ts';
-import type { Inspected } from './inspection.ts';
+import { type OpenFile, StoreDamage, type StoreFiles } from '../../common/tables/files.ts';
 import {
   CHECKED_NAME,
   CURRENT_NAME,
@@ -19,9 +17,11 @@ import {
   type TableEntry,
   type TableList,
   tableName,
-} from './manifest.ts';
+} from '../../common/tables/manifest.ts';
+import { checkTable } from '../../common/tables/table-check.ts';
+import type { RowRange } from '../store.ts';
+import type { Inspected } from './inspection.ts';
 import { Table, type TableMemory } from './table.ts';
-import { checkTable } from './table-check.ts';
 import { TableSet } from './table-set.ts';
 
 /** See the head of this file. Everything rejects with a DiskError, StoreDamage included; nothing has changed then. */

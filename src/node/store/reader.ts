@@ -6,11 +6,11 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { DiskError } from '../../common/disk.ts';
+import { StoreDamage, type StoreFiles } from '../../common/tables/files.ts';
+import { hashOfKey } from '../../common/tables/filter.ts';
 import { closedError } from '../range-removal.ts';
 import type { Page, PageRange, RowRange } from '../store.ts';
 import { BlockCache, BlockLoader } from './block-cache.ts';
-import { StoreDamage, type StoreFiles } from './files.ts';
-import { hashOfKey } from './filter.ts';
 import type { Inspected } from './inspection.ts';
 import { LiveTables } from './live-tables.ts';
 import type { LevelStoreOptions } from './options.ts';

@@ -5,9 +5,10 @@
  * INVARIANT: `sequence` is LevelDB's own number of the last finished write.
  * INVARIANT: slabs go oldest first, once checked tables have all that is in them.
  */
+
+import { compareAt, firstNotBefore } from '../../common/tables/block.ts';
+import { hashOfKey } from '../../common/tables/filter.ts';
 import type { StoreWrite } from '../store.ts';
-import { compareAt, firstNotBefore } from './block.ts';
-import { hashOfKey } from './filter.ts';
 import type { RowVersion, Run, RunRange } from './runs.ts';
 import type { Found } from './table.ts';
 

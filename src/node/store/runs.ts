@@ -3,8 +3,8 @@
  * Lets the event loop turn while it passes many deletions.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { compareAt } from '../../common/tables/block.ts';
 import type { Page, PageRange, RowRange, StoreRow } from '../store.ts';
-import { compareAt } from './block.ts';
 
 /** A row as one write has left it; `value` null: deleted. Writes are numbered as LevelDB does, one `sequence` each. */
 export interface RowVersion {

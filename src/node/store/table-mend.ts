@@ -4,7 +4,6 @@
  * INVARIANT: every row whose newest version in the table is not in the new one lies in a lost range.
  */
 import { crc32c } from '../../common/crc32c.ts';
-import { keyAfter, type RowRange } from '../store.ts';
 import {
   BlockReader,
   checksumOf,
@@ -16,9 +15,10 @@ import {
   TAG_BYTES,
   TRAILER_BYTES,
   unpack,
-} from './block.ts';
-import type { TableEntry } from './manifest.ts';
-import { digestOf } from './table-check.ts';
+} from '../../common/tables/block.ts';
+import type { TableEntry } from '../../common/tables/manifest.ts';
+import { digestOf } from '../../common/tables/table-check.ts';
+import { keyAfter, type RowRange } from '../store.ts';
 
 /** What disks lose, or give back as it was earlier. */
 export const PAGE_BYTES = 4096;

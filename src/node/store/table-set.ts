@@ -2,9 +2,10 @@
  * The tables of a store at one time, in the order in which LevelDB has them shadow each other: each of level 0 from the newest on,
  * then level after level. They stay open for as long as somebody reads the set.
  */
+
+import { compareTagged, firstNotBefore, TAG_BYTES } from '../../common/tables/block.ts';
+import type { TableList } from '../../common/tables/manifest.ts';
 import type { RowRange } from '../store.ts';
-import { compareTagged, firstNotBefore, TAG_BYTES } from './block.ts';
-import type { TableList } from './manifest.ts';
 import type { RowVersion, Run, RunRange } from './runs.ts';
 import type { Found, Table } from './table.ts';
 

@@ -4,8 +4,8 @@
  */
 import * as fs from 'node:fs';
 import { join } from 'node:path';
-import { DiskError } from '../../common/disk.ts';
-import { diskError, mapped } from '../../common/node-disk.ts';
+import { DiskError } from '../disk.ts';
+import { diskError, mapped } from '../node-disk.ts';
 
 /** A file of the store is not what was written. */
 export class StoreDamage extends DiskError {
@@ -90,6 +90,11 @@ export class StoreFiles {
 
   list(): string[] {
     return mapped(() => fs.readdirSync(this.directory));
+  }
+
+  /** False also where the making of one was interrupted. */
+  hasDatabase(): boolean {
+    return this.list().some((name) => /^CURRENT$|\.ldb$/.test(name));
   }
 
   /** Undefined: there is no such file. */

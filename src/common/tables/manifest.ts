@@ -7,8 +7,7 @@
  *   CHECKED    u32 CRC32C of the rest | msgpack `Checked`
  */
 import { Packr } from 'msgpackr';
-import { crc32c } from '../../common/crc32c.ts';
-import type { RowRange } from '../store.ts';
+import { crc32c } from '../crc32c.ts';
 import { masked, Varints, varints } from './block.ts';
 import { StoreDamage } from './files.ts';
 
@@ -45,7 +44,7 @@ export interface TableList {
 /** What CHECKED holds. */
 export interface Checked extends TableList {
   /** Where rows were cut out, as long as the replicas may not know it. */
-  readonly lost: readonly RowRange[];
+  readonly lost: readonly { readonly from: Uint8Array; readonly to: Uint8Array }[];
 }
 
 const FRAME_BYTES = 32_768;

@@ -2,10 +2,18 @@
  * Reads a table from end to end and holds every block against its checksum, without unpacking rows. What it finds is what later
  * reads go by: the checksum of each block, so that a whole block of another table is not taken for this one's.
  */
-import { crc32c } from '../../common/crc32c.ts';
+import { crc32c } from '../crc32c.ts';
 import { BlockReader, checksumOf, decodeFooter, FOOTER_BYTES, type Handle, unpack } from './block.ts';
-import { type OpenFile, StoreDamage } from './files.ts';
-import type { TableEntry } from './manifest.ts';
+import { type OpenFile, StoreDamage, StoreFiles } from './files.ts';
+import {
+  CURRENT_NAME,
+  decodeCurrent,
+  emptyList,
+  manifestName,
+  readOn,
+  type TableEntry,
+  tableName,
+} from './manifest.ts';
 
 /** Read at a time: a fraction of a millisecond of the event loop. */
 const WINDOW_BYTES = 1024 * 1024;
@@ -72,4 +80,19 @@ async function checkRows(file: OpenFile, blocks: readonly Handle[], end: number)
     checksums[at] = checksum;
   }
   return checksums;
+}
+
+/** Opens a table by its name, and checks it. Rejects with StoreDamage. */
+export async function checkNamed(files: StoreFiles, entry: TableEntry): Promise<TableParts> {
+  const file = files.open(tableName(entry));
+  return checkTable(file, entry).finally(() => file.close());
+}
+
+/** Checks the MANIFEST and all tables of a LevelDB that is not open, if there is one. Rejects with StoreDamage. */
+export async function checkDatabase(directory: string): Promise<void> {
+  const files = new StoreFiles(directory);
+  if (!files.hasDatabase()) return;
+  const number = decodeCurrent(await files.read(CURRENT_NAME));
+  for (const table of readOn(emptyList(number), await files.read(manifestName(number))).tables)
+    await checkNamed(files, table);
 }

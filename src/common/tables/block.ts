@@ -10,7 +10,7 @@
  *   footer   handles of the list of filters and of the index, zeroes up to 40 bytes | u64 magic
  */
 import { uncompressSync } from 'snappy';
-import { crc32c } from '../../common/crc32c.ts';
+import { crc32c } from '../crc32c.ts';
 
 export const TRAILER_BYTES = 5;
 export const FOOTER_BYTES = 48;

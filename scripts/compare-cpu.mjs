@@ -1,0 +1,91 @@
+/**
+ * Processor time of the nodes per put, get and scanned row, of this checkout beside another one; both built. Pairs of runs in turns,
+ * each on a cluster of its own that is restarted before it is read, so that rows come from tables. Linux.
+ *
+ *   node scripts/compare-cpu.mjs OTHER_CHECKOUT [PAIRS=5] [KEYS=300000] [NODES=3]
+ */
+import { spawn } from 'node:child_process';
+import { randomBytes, randomInt } from 'node:crypto';
+import { once } from 'node:events';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { connect } from '../dist/client/index.js';
+
+const [other, ...numbers] = process.argv.slice(2);
+const [pairs = 5, keys = 300_000, nodeCount = 3] = numbers.map(Number);
+const GETS = 200_000;
+const SCANS = 2;
+const IN_FLIGHT = 256;
+const TICK_US = 10_000;
+const noise = randomBytes(1 << 20).toString('base64');
+const keyOf = (at) => `user${Math.imul(at, 0x9e3779b1) >>> 0}`;
+
+function cpuUs({ pid }) {
+  const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1].split(' ');
+  return (Number(fields[11]) + Number(fields[12])) * TICK_US;
+}
+
+/** Runs `work` with a client, and a function that tells what something costs the nodes per operation, µs. */
+async function withCluster(checkout, data, work) {
+  const args = ['up', '--json', '--port', '0', '--nodes', `${nodeCount}`, '--data', data];
+  const up = spawn(process.execPath, [join(checkout, 'bin/ringkeep.js'), ...args], {
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
+  const { url, nodes } = JSON.parse((await once(createInterface(up.stdout), 'line'))[0]);
+  const db = connect(url);
+  const used = () => nodes.reduce((sum, node) => sum + cpuUs(node), 0);
+  try {
+    return await work(db, async (count, inFlight, operation) => {
+      const before = used();
+      let next = 0;
+      const lane = async () => {
+        while (next < count) await operation(next++);
+      };
+      await Promise.all(Array.from({ length: inFlight }, lane));
+      return (used() - before) / count;
+    });
+  } finally {
+    db.destroy();
+    up.kill('SIGINT');
+    await once(up, 'exit');
+  }
+}
+
+async function scanAll(db) {
+  let rows = 0;
+  for await (const _ of db.scan()) rows++;
+  if (rows !== keys) throw new Error(`${rows} rows of ${keys}`);
+}
+
+async function measure(checkout) {
+  const data = mkdtempSync(join(tmpdir(), 'ringkeep-cpu-'));
+  try {
+    const put = await withCluster(checkout, data, (db, cost) =>
+      cost(keys, IN_FLIGHT, (at) => db.put(keyOf(at), noise.substr(randomInt(1 << 20), 100))),
+    );
+    return await withCluster(checkout, data, async (db, cost) => ({
+      put,
+      scan: (await cost(SCANS, 1, () => scanAll(db))) / keys,
+      get: await cost(GETS, IN_FLIGHT, () => db.get(keyOf(randomInt(keys)))),
+    }));
+  } finally {
+    rmSync(data, { recursive: true });
+  }
+}
+
+if (other === undefined) throw new Error('name the other checkout');
+const sides = Object.entries({ here: join(import.meta.dirname, '..'), other });
+const runs = { here: [], other: [] };
+for (let pair = 0; pair < pairs; pair++)
+  for (const [side, checkout] of sides.reverse()) runs[side].push(await measure(checkout));
+const median = (values) => values.toSorted((a, b) => a - b)[values.length >> 1].toFixed(2);
+for (const name of ['put', 'get', 'scan']) {
+  const [here, there] = [runs.here, runs.other].map((side) => side.map((run) => run[name]));
+  const ratios = here.map((us, at) => us / there[at]);
+  const all = ratios.map((ratio) => ratio.toFixed(2)).join(' ');
+  console.log(
+    `${name}: ${median(here)} µs here, ${median(there)} µs there; ratio ${median(ratios)} (${all})`,
+  );
+}

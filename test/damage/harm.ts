@@ -1,0 +1,128 @@
+/** One seeded damage of one file of a cluster, done in place. */
+import { execFileSync } from 'node:child_process';
+import * as fs from 'node:fs';
+import { dirname, join } from 'node:path';
+import { pick } from '../../src/chaos/fault.ts';
+import { bitIn, TABLE_PARTS } from '../../src/chaos/table-parts.ts';
+import type { Random } from '../../src/common/random.ts';
+
+const PAGE = 4096;
+const WAYS = ['bit', 'bit', 'bit', 'zeroed page', 'old page', 'cut short', 'missing'] as const;
+/** Paths below the directory of a node, or of the router. */
+const FILES = {
+  table: /^store\/\d+\.ldb$/,
+  'list of tables': /^store\/(MANIFEST-\d+|CURRENT|CHECKED)$/,
+  'other file of the store': /^store\/(\d+\.log|LOG)$/,
+  'WAL segment': /\.wal$/,
+  'other file of the WAL': /^wal\/(MANIFEST|RESERVE)$/,
+  'FORMAT, TOPOLOGY': /^(FORMAT|FORMAT\.copy|TOPOLOGY)$/,
+  'topology store': /^topology\/(MANIFEST-\d+|CURRENT|\d+\.ldb|\d+\.log)$/,
+};
+type FileKind = keyof typeof FILES;
+
+/** Where damage may be done. */
+export interface Scene {
+  readonly directory: string;
+  /** A copy of it from an earlier time, which old pages come from. */
+  readonly earlier: string;
+  readonly victim: string;
+  /** The end of an only replica's log is left alone: nothing tells its loss from a crash before it (docs/GUARANTEES.md, G1). */
+  readonly sparesLogEnd: boolean;
+}
+
+/** What was done. */
+export interface Harm {
+  /** The line of the summary that it is counted in. */
+  readonly kind: string;
+  readonly path: string;
+  readonly at: number;
+}
+
+function filesOf(directory: string, kind: FileKind): string[] {
+  const names = fs
+    .readdirSync(directory, { recursive: true, encoding: 'utf8' })
+    .filter((name) => FILES[kind].test(name));
+  return names
+    .sort()
+    .map((name) => join(directory, name))
+    .filter((path) => fs.statSync(path).size > 0);
+}
+
+/** Null: this attempt would change nothing. */
+function attempt(scene: Scene, random: Random): Harm | null {
+  const kind = random.next() < 0.55 ? 'table' : pick(random, Object.keys(FILES) as FileKind[]);
+  const owner = kind === 'topology store' ? 'router' : scene.victim;
+  const files = filesOf(join(scene.directory, owner), kind);
+  if (files.length === 0) return null;
+  const [path, way] = [pick(random, files), pick(random, WAYS)];
+  const bytes = fs.readFileSync(path);
+  const used = bytes.findLastIndex((byte) => byte !== 0) + 1 || bytes.length;
+  const part = kind === 'table' && way === 'bit' ? pick(random, TABLE_PARTS) : null;
+  const bit =
+    part === null ? { at: random.integer(used), mask: 1 << random.integer(8) } : bitIn(bytes, part, random);
+  if (bit === null) return null;
+  const { at, mask } = bit;
+  const takesEnd = way === 'cut short' || (way.endsWith('page') && at > used - 2 * PAGE);
+  if (scene.sparesLogEnd && kind === 'WAL segment' && path === files.at(-1) && takesEnd) return null;
+  if (way === 'missing') fs.rmSync(path);
+  else if (way === 'cut short') fs.truncateSync(path, at);
+  else if (way === 'bit') overwrite(path, at, Buffer.of(bytes[at]! ^ mask));
+  else {
+    const from = at - (at % PAGE);
+    const page = Buffer.alloc(Math.min(PAGE, bytes.length - from));
+    if (way === 'old page')
+      earlierBytes(scene, path, filesOf(join(scene.earlier, owner), kind), random)
+        .subarray(from)
+        .copy(page);
+    if (page.equals(bytes.subarray(from, from + PAGE))) return null;
+    overwrite(path, from, page);
+  }
+  return {
+    kind: kind === 'table' ? `table: ${part === null ? way : `bit in ${part}`}` : kind,
+    path: `${way}: ${path}`,
+    at,
+  };
+}
+
+/** What the file has held earlier, or else one of its kind. */
+function earlierBytes(
+  { directory, earlier }: Scene,
+  path: string,
+  ofKind: readonly string[],
+  random: Random,
+): Buffer {
+  const same = path.replace(directory, earlier);
+  const others = ofKind.filter((other) => dirname(other) === dirname(same));
+  if (others.length === 0) return Buffer.alloc(0);
+  return fs.readFileSync(others.includes(same) && !same.endsWith('.ldb') ? same : pick(random, others));
+}
+
+function overwrite(path: string, at: number, bytes: Buffer): void {
+  const file = fs.openSync(path, 'r+');
+  fs.writeSync(file, bytes, 0, bytes.length, at);
+  fs.closeSync(file);
+}
+
+/** Damages one file. */
+export function harm(scene: Scene, random: Random): Harm {
+  for (;;) {
+    try {
+      const done = attempt(scene, random);
+      if (done !== null) return done;
+    } catch (error) {
+      // A node that runs has just removed it.
+      if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
+    }
+  }
+}
+
+/** Has the system write the files in a directory and forget their pages, so that what is read next comes from the disk. GNU tools. */
+export function dropCaches(directory: string): void {
+  const drop =
+    'for f; do dd of="$f" oflag=nocache conv=nocreat,notrunc,fdatasync count=0 status=none || test ! -e "$f" || exit 1; done';
+  execFileSync(
+    'find',
+    [directory, '-ignore_readdir_race', '-type', 'f', '-exec', 'sh', '-c', drop, 'sh', '{}', '+'],
+    { stdio: 'pipe' },
+  );
+}
