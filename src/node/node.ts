@@ -95,6 +95,7 @@ class NodeShell {
     this.connect();
     this.log.info('node_started', {
       address: this.address,
+      http: this.http?.address,
       boot: this.format.boot,
       incarnation: this.format.incarnation,
       protocol: this.protocolMax,

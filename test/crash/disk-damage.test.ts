@@ -2,12 +2,14 @@
  * One bit of a stopped node's files is flipped: in its WAL, and in the tables of its store. The damage is found and never
  * served, the replica is replaced from the others under a new id, and nothing acknowledged is lost.
  */
-import { readdir, readFile, writeFile } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
+import { runCommand } from '../support/command.ts';
 import { flipBits, keysOfPartitions, makeValues, votersOn } from '../support/damage.ts';
-import { type ClusterProcess, eventually, type ProcessCluster, startCluster } from '../support/processes.ts';
+import { ClusterProcess, eventually, type ProcessCluster, startCluster } from '../support/processes.ts';
 import { expectEqualReplicas } from '../support/replicas.ts';
 
 const PARTITIONS = 6;
@@ -88,40 +90,59 @@ it('replaces replicas whose stored values have flipped bits', { timeout: 300_000
   await expectReplaced(cluster, client, values, victim, before, damaged);
 });
 
-it('is not started again with a store that LevelDB cannot go on with, and says what to do', {
-  timeout: 200_000,
-}, async () => {
-  const cluster = await startCluster({
-    partitions: PARTITIONS,
-    nodeFlags: ['--scrub-interval-ms', '1000'],
-  });
-  const client = connect(cluster.url);
-  onTestFinished(() => client.destroy());
-  // Blocks that are stored compressed: of a damaged one nothing can be read at all.
-  const values = new Map(Array.from({ length: 240 }, (_, at) => [`bulk-${at}`, `value ${at} `.repeat(100)]));
-  await putAll(client, values);
-  const victim = cluster.node('n2');
+it('finds a flipped bit that nobody reads while it runs, mends it in the same process, and tells of it', async () => {
+  const { cluster, client, values, victim } = await setUp([
+    '--table-check-interval-ms',
+    '1000',
+    '--http-listen',
+    '127.0.0.1:0',
+  ]);
+  await expectEqualReplicas(cluster, PARTITIONS);
   await victim.kill('SIGTERM');
-  const folder = join(victim.data, 'store');
-  for (const name of (await readdir(folder)).filter((file) => file.endsWith('.ldb'))) {
-    const bytes = await readFile(join(folder, name));
-    await writeFile(join(folder, name), bytes.fill(0xff, 200, 260));
-  }
-  await victim.start();
-  await eventually('it has ended by itself', async (missing) => {
-    await expectAll(client, values);
-    return victim.running ? missing('it runs') : true;
-  });
-  const [failed] = await victim.logged('node_failed');
-  expect(JSON.stringify(failed)).toContain('orruption');
-  await expect(victim.start()).rejects.toThrow('ended before it was ready');
-  expect(await victim.logTail(3)).toMatch(
-    /the store is damaged: .*wipe the directory and let the node join anew/,
-  );
-  await expectAll(client, values);
-  await victim.wipe();
   await victim.start();
   await cluster.whenHealthy();
-  await expectAll(client, values);
-  await expectEqualReplicas(cluster, PARTITIONS);
+  const [{ pid }, before] = [victim, await votersOn(cluster, victim)];
+  const keys = keysOfPartitions(PARTITIONS, values, [3]);
+  expect(await flipBits(join(victim.data, 'store'), '.ldb', values, keys)).toEqual(keys);
+  await eventually(
+    'a finding',
+    async (missing) => (await victim.logged('damage_found'))[0] ?? missing('none'),
+  );
+  await expectReplaced(cluster, client, values, victim, before, [3]);
+  expect([victim.pid, victim.running]).toEqual([pid, true]);
+  expect(await victim.logged('damage_found')).toMatchObject([{ kind: 'table', partitions: '3' }]);
+  const { stdout } = await runCommand(['status', '--url', cluster.url]);
+  expect(stdout).toMatch(/store\/\d+\.ldb.*fails its checksum.*built anew from the others/s);
+  const { http } = (await victim.logged('node_started')).at(-1)!;
+  expect(await (await fetch(`http://${http}/metrics`)).text()).toMatch(
+    /damage_found_total\{kind="table".*\} 1/,
+  );
+});
+
+it('sets a store aside that cannot be opened, joins anew, and removes it when space is needed', async () => {
+  const { cluster, client, values, victim } = await setUp();
+  await victim.kill('SIGTERM');
+  const folder = join(victim.data, 'store');
+  for (const name of await readdir(folder))
+    if (/MANIFEST|CHECKED/.test(name)) await writeFile(join(folder, name), 'nonsense');
+  const before = await votersOn(cluster, victim);
+  await victim.start();
+  await expectReplaced(cluster, client, values, victim, before, [0, 1, 2, 3, 4, 5]);
+  const aside = `${folder}.damaged-2`;
+  expect((await runCommand(['status', '--url', cluster.url])).stdout).toContain(aside);
+  expect(await readdir(aside)).toContain('CHECKED');
+  await victim.kill('SIGTERM');
+  const args = [
+    'node',
+    '--id',
+    'n2',
+    '--router',
+    cluster.router.address,
+    '--disk-reserve-bytes',
+    `${2 ** 50}`,
+  ];
+  const cramped = new ClusterProcess('n2', victim.address, cluster.directory, args);
+  onTestFinished(() => cramped.kill('SIGKILL'));
+  await cramped.start();
+  await eventually('its removal', (missing) => (existsSync(aside) ? missing('it is there') : true));
 });

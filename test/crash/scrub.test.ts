@@ -9,7 +9,7 @@ import { connect } from '../../src/client/index.ts';
 import { grpcConnector } from '../../src/common/wire/connections.ts';
 import { makeHello } from '../../src/common/wire/handshake.ts';
 import { runCommand } from '../support/command.ts';
-import { flipBits, keysOfPartitions, makeValues, votersOn } from '../support/damage.ts';
+import { keysOfPartitions, makeValues, rotRows, votersOn } from '../support/damage.ts';
 import { eventually, type ProcessCluster, startCluster } from '../support/processes.ts';
 import { expectEqualReplicas } from '../support/replicas.ts';
 
@@ -49,7 +49,7 @@ it('finds a flipped bit, waits for the repair, and finds nothing afterwards', {
   await expectEqualReplicas(cluster, PARTITIONS);
   await victim.kill('SIGTERM');
   const keys = keysOfPartitions(PARTITIONS, values, [1, 3]);
-  expect(await flipBits(join(victim.data, 'store'), '.ldb', values, keys)).toEqual(keys);
+  expect(await rotRows(join(victim.data, 'store'), values, keys)).toEqual(keys);
   const before = await votersOn(cluster, victim);
   await victim.start();
   await cluster.whenHealthy();

@@ -2,6 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { Level } from 'level';
 import { partitionOf } from '../../src/common/hash.ts';
 import type { ClusterProcess, ProcessCluster } from './processes.ts';
 
@@ -30,19 +31,21 @@ export async function flipBits(
       bytes[at + 20]! ^= 0x10;
       hit.add(key);
     }
-    await writeFile(path, bytes);
+    // In place: the node may run.
+    await writeFile(path, bytes, { flag: 'r+' });
   }
   return keys.filter((key) => hit.has(key));
 }
 
-/** Returns one key of each of the `wanted` partitions. */
+/** Returns one key of each of the `wanted` partitions, from the middle: its block has no rows of another one. */
 export function keysOfPartitions(
   count: number,
   values: ReadonlyMap<string, string>,
   wanted: readonly number[],
 ): string[] {
   return wanted.map((partition) => {
-    const key = [...values.keys()].find((each) => partitionOf(Buffer.from(each), count) === partition);
+    const keys = [...values.keys()].filter((each) => partitionOf(Buffer.from(each), count) === partition);
+    const key = keys.sort()[keys.length >> 1];
     if (key === undefined) throw new Error(`no key in partition ${partition}`);
     return key;
   });
@@ -55,4 +58,26 @@ export async function votersOn(cluster: ProcessCluster, node: ClusterProcess): P
     return [partition, all.find((voter) => voter.node === node.name)?.id ?? ''] as const;
   });
   return new Map(voters);
+}
+
+/** Flips a bit in the values of keys through LevelDB, so that their blocks have right checksums: as bad memory would. */
+export async function rotRows(
+  store: string,
+  values: ReadonlyMap<string, string>,
+  keys: readonly string[],
+): Promise<string[]> {
+  const level = new Level<Buffer, Buffer>(store, { keyEncoding: 'buffer', valueEncoding: 'buffer' });
+  const hit = new Set<string>();
+  for (const [row, bytes] of await level.iterator().all()) {
+    const key = keys.find((one) => bytes.includes(values.get(one)!));
+    if (key === undefined) continue;
+    bytes[300]! ^= 0x10;
+    await level.put(row, bytes);
+    hit.add(key);
+  }
+  await level.close();
+  // Its log becomes a table when it is opened again.
+  await level.open();
+  await level.close();
+  return keys.filter((key) => hit.has(key));
 }

@@ -95,6 +95,9 @@ export interface WireServer {
   stop(graceMs: number): Promise<void>;
 }
 
+/** Takes longer to make than all the rest of a server, and has no state: one for all servers of a process. */
+let reflection: ReflectionService | undefined;
+
 const SERVER_OPTIONS: ChannelOptions = {
   'grpc.max_send_message_length': limits.MESSAGE_BYTES_MAX,
   'grpc.max_receive_message_length': limits.MESSAGE_BYTES_MAX,
@@ -151,7 +154,8 @@ class GrpcServer implements WireServer, StreamHost {
     }, limits.SHARE_PERIOD_MS);
     this.#server = new Server({ ...SERVER_OPTIONS, interceptors: [readGates()] });
     this.#health.addToServer(this.#server);
-    new ReflectionService(packageDefinition).addToServer(this.#server);
+    reflection ??= new ReflectionService(packageDefinition);
+    reflection.addToServer(this.#server);
     this.#addServices(options.services);
   }
 

@@ -1,0 +1,121 @@
+/** Damage of a node that has nobody to ask, as its users see it: by the SDK and on the command line. */
+import { existsSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { connect } from '../../src/client/index.ts';
+import { segmentName } from '../../src/node/wal/segment.ts';
+import { runCommand } from '../support/command.ts';
+import { flipBits, makeValues } from '../support/damage.ts';
+import { ClusterProcess, eventually, startCluster } from '../support/processes.ts';
+
+const SHORT_LOG = ['checkpoint', 'wal-retention', 'wal-segment'].flatMap((name) => [
+  `--${name}-bytes`,
+  '65536',
+]);
+const HIT = 'bulk-150';
+
+/** Resolves when the values are in tables, and a short log has dropped its first entries. */
+async function setUp(nodeFlags: readonly string[]) {
+  const cluster = await startCluster({ nodes: 1, partitions: 1, nodeFlags });
+  const db = connect(cluster.url, { requestTimeoutMs: 60_000 });
+  onTestFinished(() => db.destroy());
+  const node = cluster.node('n1');
+  const values = makeValues();
+  await db.putMany(values);
+  await db.increment('count', 5);
+  await eventually('a log without its head', async (missing) => {
+    await db.put('filler', 'x'.repeat(40_000));
+    const isWhole = existsSync(join(node.data, 'wal', segmentName(1)));
+    return isWhole && nodeFlags.length > 0 ? missing('it is whole') : true;
+  });
+  await node.kill('SIGTERM');
+  await node.start();
+  const flip = async () =>
+    expect(await flipBits(join(node.data, 'store'), '.ldb', values, [HIT])).toEqual([HIT]);
+  const run = (...args: string[]) => runCommand([...args, '--url', cluster.url]);
+  return { db, node, values, flip, run, router: cluster.router.address };
+}
+
+it('makes its rows anew from a log that has every entry, without ending', async () => {
+  const { db, node, values, flip, run } = await setUp([]);
+  const { pid } = node;
+  await flip();
+  expect(await db.getMany(values.keys())).toEqual([...values.values()]);
+  expect(await db.increment('count')).toMatchObject({ value: 6 });
+  expect([node.pid, node.running]).toEqual([pid, true]);
+  expect(await run('damage')).toMatchObject({
+    status: 0,
+    stdout: expect.stringContaining('made anew from the WAL'),
+  });
+});
+
+it('serves what is whole, names the rest, never calls it absent, and gives it up when told', async () => {
+  const { db, node, values, flip, run } = await setUp(SHORT_LOG);
+  await flip();
+  const refused = {
+    code: 'DAMAGED',
+    outcome: 'not_applied',
+    message: expect.stringContaining('ringkeep damage'),
+  };
+  for (const read of ['linearizable', 'quorum', 'session', 'stale'] as const)
+    await expect(db.get(HIT, { read }), read).rejects.toMatchObject(refused);
+  await node.kill('SIGKILL');
+  await node.start();
+  const found = await Promise.all(
+    [...values].map(([key, value]) =>
+      db.get(key).then(
+        (got) => got === value,
+        () => key,
+      ),
+    ),
+  );
+  const lost = found.filter((one) => typeof one === 'string');
+  expect([found.includes(false), lost.includes(HIT), lost.length < 60]).toEqual([false, true, true]);
+  await expect(db.put(HIT, 'over', { ifAbsent: true })).rejects.toMatchObject(refused);
+  await expect(db.increment(HIT)).rejects.toMatchObject(refused);
+  await expect(db.count()).rejects.toMatchObject(refused);
+  expect(await db.count('bulk-9')).toBe(11);
+  const other = lost.find((key) => key !== HIT)!;
+  await db.put(other, 'from a backup');
+  expect(await db.get(other)).toBe('from a backup');
+
+  expect(await run('export')).toMatchObject({ status: 1, stderr: expect.stringContaining('DAMAGED') });
+  expect((await run('status')).stdout).toMatch(/lost/);
+  expect(await run('damage')).toMatchObject({
+    status: 1,
+    stdout: expect.stringMatching(/after "bulk-1\d+"/),
+  });
+  expect((await run('damage', '--give-up')).stderr).toContain('--yes');
+  await expect(db.get(HIT)).rejects.toMatchObject(refused);
+  expect(await run('damage', '--give-up', '--yes')).toMatchObject({ status: 0 });
+  await node.kill('SIGKILL');
+  await node.start();
+  expect(await db.get(HIT)).toBeUndefined();
+  expect(await db.put(HIT, 'anew', { ifAbsent: true })).toMatchObject({ applied: true });
+  expect(await run('damage')).toMatchObject({ status: 0 });
+});
+
+it('names what an acknowledged batch has written, if it cannot be decided again', async () => {
+  const { db, node, flip, router } = await setUp(SHORT_LOG);
+  // No checkpoint from here on: the batch is in the WAL alone.
+  await node.kill('SIGTERM');
+  const plain = new ClusterProcess('n1', node.address, dirname(node.data), [
+    'node',
+    '--id',
+    'n1',
+    '--router',
+    router,
+  ]);
+  onTestFinished(() => plain.kill('SIGKILL'));
+  await plain.start();
+  await db.batch([
+    { type: 'check', key: HIT, ifExists: true },
+    { type: 'put', key: `{${HIT}}depends`, value: 1 },
+  ]);
+  await db.increment('count');
+  await plain.kill('SIGKILL');
+  await flip();
+  await node.start();
+  await expect(db.get(`{${HIT}}depends`)).rejects.toMatchObject({ code: 'DAMAGED' });
+  expect(await db.get('count')).toBe(6);
+});
