@@ -7,9 +7,10 @@ import { readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
+import { startNode } from '../../src/node/node.ts';
 import { runCommand } from '../support/command.ts';
 import { flipBits, keysOfPartitions, makeValues, votersOn } from '../support/damage.ts';
-import { ClusterProcess, eventually, type ProcessCluster, startCluster } from '../support/processes.ts';
+import { type ClusterProcess, eventually, type ProcessCluster, startCluster } from '../support/processes.ts';
 import { expectEqualReplicas } from '../support/replicas.ts';
 
 const PARTITIONS = 6;
@@ -132,17 +133,9 @@ it('sets a store aside that cannot be opened, joins anew, and removes it when sp
   expect((await runCommand(['status', '--url', cluster.url])).stdout).toContain(aside);
   expect(await readdir(aside)).toContain('CHECKED');
   await victim.kill('SIGTERM');
-  const args = [
-    'node',
-    '--id',
-    'n2',
-    '--router',
-    cluster.router.address,
-    '--disk-reserve-bytes',
-    `${2 ** 50}`,
-  ];
-  const cramped = new ClusterProcess('n2', victim.address, cluster.directory, args);
-  onTestFinished(() => cramped.kill('SIGKILL'));
-  await cramped.start();
-  await eventually('its removal', (missing) => (existsSync(aside) ? missing('it is there') : true));
+  const places = { dataDirectory: victim.data, listen: victim.address, routers: [cluster.router.address] };
+  const cramped = await startNode({ ...places, id: 'n2', diskReserveBytes: 2 ** 50, logLevel: 'silent' });
+  await eventually('its removal', (missing) => (existsSync(aside) ? missing('it is there') : true)).finally(
+    () => cramped.stop(0),
+  );
 });

@@ -37,8 +37,10 @@ export class Varints {
   }
 
   next(): number {
-    let value = 0;
-    for (let factor = 1; ; factor *= 128) {
+    let value = this.bytes[this.at++] ?? 0;
+    if (value < 128) return value;
+    value -= 128;
+    for (let factor = 128; ; factor *= 128) {
       const byte = this.bytes[this.at++] ?? 0;
       value += (byte & 127) * factor;
       if (byte < 128) return value;
@@ -191,10 +193,14 @@ export class BlockReader {
   /** The first restart whose row key is not below `key`, or `restarts`. In an index: the block where that row would begin. */
   restartOf(key: Uint8Array): number {
     const numbers = this.#numbers;
-    return firstNotBefore(this.restarts, (restart) => {
-      const keyBytes = this.#keyAt(restart);
-      return compareAt(numbers.bytes, numbers.at, keyBytes - TAG_BYTES, key) < 0;
-    });
+    let low = 0;
+    for (let high = this.restarts; low < high; ) {
+      const middle = (low + high) >>> 1;
+      const keyBytes = this.#keyAt(middle);
+      if (compareAt(numbers.bytes, numbers.at, keyBytes - TAG_BYTES, key) < 0) low = middle + 1;
+      else high = middle;
+    }
+    return low;
   }
 
   /** The handle that is the value at a restart. */

@@ -174,9 +174,7 @@ export function decodeValue(row: Uint8Array, bytes: Uint8Array): StoredValue {
     throw new DamagedRowError('a value row has no valid header');
   }
   const expected = buffer.readUInt32LE(4);
-  let actual = crc32c(buffer.subarray(0, 4), crc32c(row));
-  actual = crc32c(ZERO_CRC, actual);
-  actual = crc32c(buffer.subarray(8), actual);
+  const actual = crcOfValue(row, buffer);
   if (actual !== expected) throw new DamagedRowError('a value row fails its checksum');
   return {
     kind,
@@ -193,7 +191,18 @@ export function versionOf(bytes: Uint8Array): number {
   return bytes.byteLength < VALUE_HEADER_BYTES ? 0 : readU64(asBuffer(bytes), 8);
 }
 
-const ZERO_CRC = Buffer.alloc(4);
+const SHORT_ROW = Buffer.alloc(1024);
+
+/** With zeroes in the place of the checksum. A short row is put together first: a call of the library takes longer than the copy. */
+function crcOfValue(row: Uint8Array, value: Buffer): number {
+  const bytes = row.byteLength + value.byteLength;
+  if (bytes > SHORT_ROW.byteLength)
+    return crc32c(value.subarray(8), crc32c(Buffer.concat([row, value.subarray(0, 4)], row.byteLength + 8)));
+  SHORT_ROW.set(row);
+  SHORT_ROW.set(value, row.byteLength);
+  SHORT_ROW.writeUInt32LE(0, row.byteLength + 4);
+  return crc32c(SHORT_ROW.subarray(0, bytes));
+}
 
 /** Puts a checksum before opaque bytes (rows of all tables but that of values): u32 CRC32C over row key and bytes. */
 export function sealRow(row: Uint8Array, bytes: Uint8Array): Buffer {

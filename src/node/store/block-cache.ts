@@ -64,12 +64,18 @@ export class BlockCache {
   #hand: Iterator<Cached> | null = null;
   #bytes = 0;
 
-  constructor(bytesMax: number) {
+  readonly #takesEvery: number;
+  #offered = 0;
+
+  /** Once it is full it takes one of every so many blocks: those that are read often get in, the others die young, which is cheap. */
+  constructor(bytesMax: number, takesEvery = 1) {
+    this.#takesEvery = takesEvery;
     this.#bytesMax = bytesMax;
   }
 
   add(home: Map<number, Cached>, offset: number, contents: Buffer): Buffer {
-    if (home.has(offset)) return contents;
+    const isFull = this.#bytes + contents.length + ENTRY_BYTES > this.#bytesMax;
+    if ((isFull && ++this.#offered % this.#takesEvery !== 0) || home.has(offset)) return contents;
     const block = { contents, home, offset, used: false };
     home.set(offset, block);
     this.#blocks.add(block);

@@ -19,6 +19,8 @@ import { pageOf } from './runs.ts';
 import type { Found } from './table.ts';
 import type { TableSet } from './table-set.ts';
 
+const ROWS_TAKEN_EVERY = 16;
+
 /** A copy: whoever keeps a value must not keep all that lies around it. */
 function copyOf(found: Found): Buffer | undefined {
   return found ? Buffer.from(found) : undefined;
@@ -37,7 +39,7 @@ export class StoreReader {
     this.recent = new RecentRows(inspected.list.sequence);
     this.tables = new LiveTables(files, inspected, {
       loader: new BlockLoader(),
-      rows: new BlockCache(options.cacheBytes),
+      rows: new BlockCache(options.cacheBytes, ROWS_TAKEN_EVERY),
       indexes: new BlockCache(options.indexCacheBytes),
     });
   }
