@@ -5,6 +5,7 @@
  */
 import { createWriteStream } from 'node:fs';
 import { rename, rm, stat } from 'node:fs/promises';
+import { finished } from 'node:stream/promises';
 import type { Command } from 'commander';
 import { CODEC_TAGS, decodeValue, type RingkeepClient, type ScanRow } from '../client/index.ts';
 import { keyJson, textOf, toJson } from '../common/text.ts';
@@ -69,7 +70,8 @@ async function writeFileWhole(path: string, pieces: AsyncIterable<string>): Prom
       if (stream.write(piece)) continue;
       await Promise.race([new Promise<void>((resolve) => stream.once('drain', resolve)), failed]);
     }
-    await Promise.race([new Promise<void>((resolve) => stream.end(resolve)), failed]);
+    // Until it is closed: the last write may still fail, and so may the fsync.
+    await finished(stream.end());
     if (!direct) await rename(target, path);
   } catch (error) {
     stream.destroy();

@@ -11,6 +11,7 @@ import type { Operation } from './operation.ts';
 import {
   backoffDelayMs,
   curedByRouting,
+  isLostForGood,
   type RetryBudget,
   type RetryOptions,
   retryClass,
@@ -73,8 +74,7 @@ export function judge(operation: Operation, error: RingkeepError, context: Attem
   }
   if (operation.lastError === null || MEANINGFUL.has(error.code)) operation.lastError = error;
   const kind = retryClass(error.code);
-  // What a partition's only replica has lost, nobody else will answer.
-  if (kind === 'never' || (error.code === 'DAMAGED' && error.voters === 1)) {
+  if (kind === 'never' || isLostForGood(error)) {
     const code = operation.applied ? 'ACK_NOT_REACHED' : error.code;
     return { kind: 'end', error: restate(operation, code, describe(error), error) };
   }

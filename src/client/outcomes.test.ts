@@ -362,3 +362,18 @@ describe('bounds', () => {
     expect(ends.filter((end) => end === 'CLOSED not_applied')).toHaveLength(52);
   });
 });
+
+describe('DAMAGED', () => {
+  it('is retried where another replica can answer', async () => {
+    const { db, writes } = setUp([(request) => refusal(request, 'DAMAGED'), 'apply']);
+    await db.put('k', 1);
+    expect(writes.length).toBeGreaterThan(1);
+  });
+
+  it('of the only voter ends an operation at once, with its message', async () => {
+    const lost = (request: Request) =>
+      refusal(request, 'DAMAGED', { voters: 1, message: 'see `ringkeep damage`' });
+    await expect(setUp([lost, 'apply']).db.get('k')).rejects.toThrow('DAMAGED: see `ringkeep damage`');
+    expect(await endOf(setUp([lost, 'apply']).db.put('k', 1))).toBe('DAMAGED not_applied');
+  });
+});

@@ -7,7 +7,7 @@
  * + n * budgetRatio` retries are due, so retries cannot multiply an overload.
  * Source: exponential backoff with full jitter (Brooker, AWS, 2015); retry budgets (SRE book, chapter 21).
  */
-import type { ErrorCode } from '../common/errors.ts';
+import { type ErrorCode, RingkeepError } from '../common/errors.ts';
 
 /** Numbers of the retry loop. Times in ms. */
 export interface RetryOptions {
@@ -59,6 +59,11 @@ const RETRIED: ReadonlyMap<ErrorCode, RetryClass> = new Map<ErrorCode, RetryClas
 /** Returns whether an attempt that failed with `code` may be repeated under the same request id. */
 export function retryClass(code: ErrorCode): RetryClass {
   return RETRIED.get(code) ?? 'never';
+}
+
+/** Returns whether `error`, or the one that it restates, tells of keys that a partition's only replica has lost: no retry helps. */
+export function isLostForGood({ code, voters, cause }: RingkeepError): boolean {
+  return code === 'DAMAGED' && (voters === 1 || (cause instanceof RingkeepError && isLostForGood(cause)));
 }
 
 /** Returns whether a new leader or connection may cure `code`, so that its backoff can end early. */

@@ -11,7 +11,7 @@ import type { Changes, Change as WireChange } from '../common/wire/messages.ts';
 import type { KeyspaceContext } from './keyspace-context.ts';
 import { DEFAULT_READ, NO_WRITE, type ScanPage, type ScanRow } from './operation.ts';
 import { behind, type Range } from './range.ts';
-import { retryClass } from './retry-policy.ts';
+import { isLostForGood, retryClass } from './retry-policy.ts';
 import { type PageQuery, readPage } from './scan.ts';
 import type { Position } from './watch-position.ts';
 
@@ -205,7 +205,7 @@ export class WatchFeed {
   }
 
   #isPassing(error: unknown): boolean {
-    if (!(error instanceof RingkeepError)) return false;
+    if (!(error instanceof RingkeepError) || isLostForGood(error)) return false;
     // Somebody speaks an earlier protocol for a while, as in an upgrade that has gone back.
     return retryClass(error.code) !== 'never' || (error.code === 'VERSION_MISMATCH' && this.#hasAnswer);
   }

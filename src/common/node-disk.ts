@@ -303,6 +303,21 @@ export const LOCK_NAME = 'lock';
  * nothing about a directory.
  */
 export async function lockDirectory(path: string): Promise<DirectoryLock> {
+  try {
+    return await takeLock(path);
+  } catch (error) {
+    const lock = join(path, LOCK_NAME);
+    if (error instanceof RingkeepError || !fs.existsSync(join(lock, 'CURRENT'))) throw error;
+    // Its other files hold nothing, and may be damaged. LOCK stays, so that two who do this still exclude each other.
+    mapped(() => {
+      for (const name of fs.readdirSync(lock))
+        if (name !== 'LOCK') fs.rmSync(join(lock, name), { force: true });
+    });
+    return takeLock(path);
+  }
+}
+
+async function takeLock(path: string): Promise<DirectoryLock> {
   const level = new Level(join(path, LOCK_NAME));
   try {
     await level.open();

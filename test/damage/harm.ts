@@ -16,6 +16,7 @@ const FILES = {
   'WAL segment': /\.wal$/,
   'other file of the WAL': /^wal\/(MANIFEST|RESERVE)$/,
   'FORMAT, TOPOLOGY': /^(FORMAT|FORMAT\.copy|TOPOLOGY)$/,
+  lock: /^lock\/(MANIFEST-\d+|CURRENT)$/,
   'topology store': /^topology\/(MANIFEST-\d+|CURRENT|\d+\.ldb|\d+\.log)$/,
 };
 type FileKind = keyof typeof FILES;

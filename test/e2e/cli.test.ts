@@ -254,6 +254,14 @@ describe('import and export', () => {
   const lines = Array.from({ length: RECORDS }, (_, number) => recordLine(number));
   const run = (args: readonly string[], input?: string) => cluster.run(args, input);
 
+  it.skipIf(process.platform !== 'linux')('an export fails if its last write does', async () => {
+    ok(await run(['put', 'k', '1', '--keyspace', 'full']));
+    expect(await run(['export', '/dev/full', '--keyspace', 'full'])).toMatchObject({
+      status: 1,
+      stderr: expect.stringContaining('DISK_FULL'),
+    });
+  });
+
   it('give back the same records, byte for byte', async () => {
     const file = join(root, 'records.jsonl');
     writeFileSync(file, `\ufeff${lines.join('\r\n')}`);

@@ -4,11 +4,9 @@
  */
 import { SimDisk } from '../../src/common/sim-disk.ts';
 import type { Topology } from '../../src/common/topology.ts';
-import { isHit } from '../../src/node/damage/verdicts.ts';
 import { type Format, openFormat } from '../../src/node/format.ts';
 import { dumpWal } from '../../src/node/wal/dump.ts';
 import { segmentName } from '../../src/node/wal/segment.ts';
-import type { OpenedWal } from '../../src/node/wal/wal.ts';
 import type { Invariants } from './invariants.ts';
 import type { ShadowWal } from './shadow.ts';
 import { SimStore } from './sim-store.ts';
@@ -67,14 +65,6 @@ export class SimDirectory {
   open(): Format {
     this.format = openFormat(this.disk, { nodeId: this.node, newId: () => this.around.world.random.id() });
     return this.format;
-  }
-
-  /** What a start has found, with the replicas given up of which the store has lost rows. */
-  withLosses(opened: OpenedWal): OpenedWal {
-    const replicas = opened.replicas.map((one) =>
-      isHit(one, this.store.lost) ? { ...one, damage: 'rows are lost' } : one,
-    );
-    return { ...opened, replicas };
   }
 
   /** Empties it. */

@@ -285,7 +285,7 @@ export class SimNode {
       if (!endsProcess(error)) throw error;
       return this.startLater(error);
     }
-    const { wal, replicas, lastLsn, entries, problems } = this.directory.withLosses(opened);
+    const { wal, replicas, lastLsn, entries, problems } = opened;
     for (const { damage, meta } of replicas) if (damage !== null || meta.damaged) world.count('damage found');
     for (const problem of problems) world.trace(`${this.id}: WAL: ${problem}`);
     this.wal = wal;

@@ -9,17 +9,7 @@
 
 import { type Callback, DiskError, type DiskErrorCode } from '../../src/common/disk.ts';
 import { assert } from '../../src/common/errors.ts';
-import {
-  keyAfter,
-  overlap,
-  type Page,
-  type PageRange,
-  type RowRange,
-  type Store,
-  type StoreRow,
-  type StoreView,
-  type StoreWrite,
-} from '../../src/node/store.ts';
+import type { Page, PageRange, Store, StoreRow, StoreView, StoreWrite } from '../../src/node/store.ts';
 
 /** What the store needs from the simulator, and its speeds in virtual ms. */
 export interface SimStoreOptions {
@@ -120,8 +110,6 @@ type Job = { readonly delayMs: number; run(): void };
  * again.
  */
 export class SimStore implements Store {
-  /** Blocks that fail their checksums: a read that needs one fails, and a start is told of them. */
-  lost: RowRange[] = [];
   readonly #options: Required<SimStoreOptions>;
   #rows = new Rows();
   /** True while a view may hold `#rows`. */
@@ -152,10 +140,7 @@ export class SimStore implements Store {
   }
 
   get(key: Uint8Array, done: Callback<Uint8Array | undefined>): void {
-    this.#readLater(
-      (rows) => this.#answer({ from: key, to: keyAfter(key) }, copyOf(rows.get(key)), done),
-      done,
-    );
+    this.#readLater((rows) => done(null, copyOf(rows.get(key))), done);
   }
 
   getSync(key: Uint8Array): Uint8Array | undefined {
@@ -250,7 +235,6 @@ export class SimStore implements Store {
   /** Replaces everything by what `contents` has returned, after `crash`. */
   putBack(rows: Rows): void {
     this.#durable = rows.clone();
-    this.lost = [];
     this.#restart();
   }
 
@@ -279,33 +263,6 @@ export class SimStore implements Store {
       logged.batch = logged.batch.map((write) => (isKey(write) ? { key: write.key, value: damaged } : write));
     }
     return true;
-  }
-
-  /**
-   * Damages a row of a range for good: a bit of its value flips, or one of its key, or it is gone. Its block, which has some rows behind
-   * it too, fails its checksum from then on. Returns what has happened; null: there is no row.
-   */
-  damageRow(range: RowRange): 'value' | 'key' | 'gone' | null {
-    const below = (count: number): number => Math.floor(this.#options.random() * count);
-    const { rows } = this.#rows.read({ ...range, bytesMax: Number.POSITIVE_INFINITY });
-    const block = rows.splice(below(rows.length), 1 + below(4));
-    if (block[0] === undefined) return null;
-    const { key, value } = block[0];
-    this.lost.push({ from: key, to: keyAfter(block.at(-1)!.key) });
-    const how = (['value', 'key', 'key', 'gone'] as const)[below(4)]!;
-    if (how === 'value') return this.flipBit(key) ? how : null;
-    const other = Uint8Array.from(key);
-    other[other.length - 1]! ^= 0x40;
-    const batch = [{ key, value: null }, ...(how === 'key' ? [{ key: other, value }] : [])];
-    this.#own().apply(batch);
-    this.#durable.apply(batch);
-    return how;
-  }
-
-  #answer<T>(needed: RowRange, result: T, done: Callback<T>): void {
-    if (this.lost.some((block) => overlap(block, needed)))
-      done(new DiskError('EIO', 'a block fails its checksum'));
-    else done(null, result);
   }
 
   /** Fails every later write and sync with `code`, changing nothing, until the store is restarted. */
@@ -360,7 +317,7 @@ export class SimStore implements Store {
         assert(life === this.#life, 'a view is not used after a crash');
         this.#later(this.#delay(this.#options.readMs), () => {
           if (!open || this.#closed) done(new DiskError('EOTHER', 'the view is closed'));
-          else this.#answer(range, rows.read(range), done);
+          else done(null, rows.read(range));
         });
       },
       close: () => {

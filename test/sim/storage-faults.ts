@@ -1,37 +1,14 @@
 /** Faults of node disks: flipped bits, a full disk, slow fsyncs and reads, and one that fails and takes its process with it. */
-import { storeRange } from '../../src/node/core/layout.ts';
 import type { Injection } from './injection.ts';
 import type { DirectoryCopy } from './sim-directory.ts';
 import type { SimNode } from './sim-node.ts';
 
-/** From this seed on rows are damaged too. Mutants are recorded with those below, whose courses stay as they are. */
-export const ROWS_FROM_SEED = 501;
-
-/** Flips a bit in a node's WAL, or damages a row of its store, and restarts it at once or lets it find out. */
+/** Flips a bit in a node's WAL, and restarts it at once or lets it find out. */
 export function damage(injection: Injection): boolean {
   const node = injection.victim();
-  if (!injection.mayInjure(node) || node.directory.needsWitness) return false;
-  if (injection.cluster.world.seed >= ROWS_FROM_SEED && injection.chance(0.6))
-    return damageRow(injection, node);
-  if (!node.flipWalBit()) return false;
+  if (!injection.mayInjure(node) || node.directory.needsWitness || !node.flipWalBit()) return false;
   injection.cluster.world.count('damaged');
   if (injection.chance(0.7)) injection.restart(node, 'process', 300);
-  return true;
-}
-
-/** The node goes on until the check of its tables finds it, and then opens again. Reads that fail meanwhile reach its core. */
-function damageRow(injection: Injection, node: SimNode): boolean {
-  const { world, invariants, ghosts } = injection.cluster;
-  const replica = node.core?.replicas.byPartition.get(injection.pick(ghosts).partition);
-  const how = replica && node.store.damageRow(storeRange(replica.partition, replica.meta.generation));
-  if (!how) return false;
-  injection.trace(`a row of p${replica.partition} on ${node.id} is damaged: ${how}`);
-  world.count(`row damaged: ${how}`);
-  invariants.tainted(node.id);
-  const { core } = node;
-  injection.later(injection.chance(0.4) ? 0 : injection.between(0, 400), () => {
-    if (node.core === core) injection.restart(node, 'process', 100);
-  });
   return true;
 }
 

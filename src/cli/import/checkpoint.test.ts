@@ -1,4 +1,4 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import fc from 'fast-check';
@@ -94,6 +94,16 @@ describe('Checkpoint', () => {
     ]) {
       expect(new Checkpoint(path, { ...identity, ...other }).read()).toBeNull();
     }
+  });
+
+  it('refuses one that fails its checksum, and reads one that has none', () => {
+    const checkpoint = new Checkpoint(path, identity);
+    checkpoint.write({ ...NOTHING_DONE, bad: 1 });
+    const text = readFileSync(path, 'utf8');
+    writeFileSync(path, text.replace('"bad":1', '"bad":0'));
+    expect(() => checkpoint.read()).toThrow('DAMAGED');
+    writeFileSync(path, text.replace(/,"crc":\d+/, ''));
+    expect(checkpoint.read()?.bad).toBe(1);
   });
 
   it('refuses a file that is something else', () => {

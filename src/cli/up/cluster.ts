@@ -1,19 +1,20 @@
 /**
  * A cluster of child processes on this machine: one router and the nodes. Starts them in order, waits until the
- * cluster takes writes, and ends them all within STOP_MS_MAX.
+ * cluster takes writes, and ends them all within STOP_MS_MAX. A new cluster needs all its nodes; one that exists needs a leader
+ * for every partition, and the other nodes are started again and again.
  * INVARIANT: when `stop` has resolved, no process of it is left.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Ack } from '../../client/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
+import { describe } from '../../common/failure.ts';
 import type { LogLevel } from '../../common/log.ts';
-import { quorumSize } from '../../common/topology.ts';
-import type { StatusReply } from '../../common/wire/admin-messages.ts';
+import type { Topology } from '../../common/topology.ts';
 import { statusAt } from '../common-options.ts';
 import { obstaclesIn } from '../status.ts';
 import type { ReadyLine } from './child.ts';
 import type { Layout } from './layout.ts';
-import { whatIsMissing } from './readiness.ts';
+import { attachedBoots, lacksQuorum, whatIsMissing } from './readiness.ts';
 import { ANY_ADDRESS, type ProcessReporter, type ProcessSpec, Supervised } from './supervised.ts';
 
 export interface ClusterFlags {
@@ -39,13 +40,22 @@ export interface ReadyCluster {
   readonly clusterId: string;
   readonly nodes: readonly RunningProcess[];
   readonly routers: readonly RunningProcess[];
+  /** Nodes that it has started without; they are not among `nodes`. */
+  readonly absent: readonly { readonly id: string; readonly reason: string }[];
 }
 
-/** What whoever has called `up` has to put right: a directory that is not this cluster's to use. */
-const MISTAKES: ReadonlySet<string> = new Set(['DIRECTORY_IN_USE', 'FORMAT_TOO_NEW', 'WRONG_CLUSTER']);
-/** Once a quorum runs, the other nodes are waited for so long. */
-const LATE_NODE_MS = 15_000;
+/** How a start stands. */
+interface Look {
+  readonly topology: Topology | null;
+  /** Why it takes no writes; null: it does. */
+  readonly missing: string | null;
+  /** Nodes that are not attached. */
+  readonly away: readonly Supervised[];
+}
+
 const STATUS_POLL_MS = 100;
+/** So long a node is waited for that has neither attached nor failed, once the others do without it. */
+const STRAGGLER_MS = 10_000;
 const SCALE_POLL_MS = 500;
 const STATUS_TIMEOUT_MS = 1_000;
 /** Open requests may end; handing leaderships over is pointless when every node stops. */
@@ -65,10 +75,9 @@ export class Cluster {
   readonly #router: Supervised;
   readonly #reporter: ProcessReporter;
   #nodes: Supervised[] = [];
-  /** Those that the start does not wait for. */
-  readonly #without = new Set<Supervised>();
   #stopping: Promise<void> | null = null;
   #scaling: NodeJS.Timeout | undefined;
+  #started = false;
   /** The router's. */
   #address = '';
 
@@ -88,46 +97,34 @@ export class Cluster {
     this.#nodes = this.#layout
       .nodeNames()
       .map((name) => new Supervised(this.#nodeSpec(name, router.address), this.#reporter));
-    const started = Promise.all(this.#nodes.map((node) => this.#startNode(node)));
-    const refusals = Promise.race(this.#nodes.map((node) => node.refused));
-    const refused = Promise.race([refusals, started.then(() => refusals)]);
-    await this.#unless<unknown>(refused, this.#dispensable === 0 ? started : this.#whenQuorumRuns());
-    const clusterId = await this.#unless(refused, this.#whenWritable());
+    const { topology, away } = await this.#startNodes();
+    this.#started = true;
     this.#layout.save(this.#addresses(), true);
     this.#watch();
     return {
       url: `ringkeep://${router.address}`,
-      clusterId,
-      nodes: this.#nodes.filter(({ running }) => running !== null).map((node) => this.#shown(node)),
+      clusterId: topology?.clusterId ?? '',
+      nodes: this.#nodes.filter((node) => !away.includes(node)).map((node) => this.#shown(node)),
+      absent: away.map(({ spec, failure }) => ({
+        id: spec.name,
+        reason: failure?.message ?? `it has not attached yet; see ${spec.logPath}`,
+      })),
       routers: [this.#shown(this.#router)],
     };
   }
 
-  /** Nodes that it can start without: every partition has a quorum on the others. */
-  get #dispensable(): number {
-    const { existed, shape } = this.#layout;
-    return existed ? shape.replicationFactor - quorumSize(shape.replicationFactor) : 0;
-  }
-
-  async #startNode(node: Supervised): Promise<void> {
-    try {
-      await node.start();
-    } catch (error) {
-      const isMistake = error instanceof RingkeepError && MISTAKES.has(error.code);
-      if (isMistake || this.#stopping !== null || this.#without.size >= this.#dispensable) throw error;
-      this.#goOnWithout(node, textOf(error));
-      node.keepTrying();
+  async #startNodes(): Promise<Look> {
+    if (this.#layout.existed) {
+      for (const node of this.#nodes) {
+        node.insist((ready) => {
+          if (this.#started) this.#reporter.joined(node.spec.name, ready);
+        });
+      }
+      return this.#whenWritable();
     }
-  }
-
-  #goOnWithout(node: Supervised, reason: string): void {
-    this.#without.add(node);
-    this.#reporter.failed(node.spec.name, reason);
-  }
-
-  async #whenQuorumRuns(): Promise<void> {
-    const away = (): number => this.#nodes.filter(({ running }) => running === null).length;
-    while (this.#stopping === null && away() > this.#dispensable) await delay(STATUS_POLL_MS);
+    const refused = Promise.race(this.#nodes.map((node) => node.refused));
+    await this.#unless(refused, Promise.all(this.#nodes.map((node) => node.start())));
+    return this.#unless(refused, this.#whenWritable());
   }
 
   /** Does what `ringkeep scale` asks for, one thing after the other. */
@@ -253,7 +250,7 @@ export class Cluster {
   #addresses(): Record<string, string> {
     const addresses: Record<string, string> = {};
     for (const { spec, running } of [this.#router, ...this.#nodes]) {
-      if (running !== null) addresses[spec.name] = running.address;
+      addresses[spec.name] = running?.address ?? spec.listen;
     }
     return addresses;
   }
@@ -275,37 +272,61 @@ export class Cluster {
     ]);
   }
 
-  /** Resolves with the cluster's id once it takes writes. */
-  async #whenWritable(): Promise<string> {
+  /** Throws why nodes have failed, if there is no quorum without them. `settled`: the others have had their time to attach. */
+  #requireHope(topology: Topology | null, away: readonly Supervised[], settled: boolean): void {
+    const failures = away.flatMap(({ failure }) => failure ?? []);
+    const [first] = failures;
+    if (first === undefined) return;
+    const failed = away.filter(({ failure }) => failure !== null).map(({ spec }) => spec.name);
+    const formed =
+      topology !== null && topology.partitions > 0 && topology.records.length === topology.partitions;
+    if (failed.length === this.#nodes.length || lacksQuorum(topology, failed) || (settled && !formed)) {
+      throw new RingkeepError(first.code, failures.map(describe).join('; '));
+    }
+  }
+
+  /** Resolves once the cluster takes writes, and no node is worth waiting for any more. */
+  async #whenWritable(): Promise<Look> {
     const until = performance.now() + this.#flags.startMs;
-    const lateAt = performance.now() + Math.min(LATE_NODE_MS, this.#flags.startMs / 2);
+    let unledAt = performance.now();
+    let startingAt = unledAt;
     for (;;) {
-      const late = this.#nodes.filter((node) => node.running === null && !this.#without.has(node));
-      if (performance.now() > lateAt && this.#without.size + late.length <= this.#dispensable)
-        for (const node of late) this.#goOnWithout(node, `it is not ready yet; see ${node.spec.logPath}`);
-      const { status, missing } = await this.#look();
-      if (missing === null) return status?.topology?.clusterId ?? '';
+      const look = await this.#look();
+      const { topology, missing, away } = look;
+      const now = performance.now();
+      if (away.some(({ running, failure }) => running === null && failure === null)) startingAt = now;
+      if (missing === null) {
+        const waited = now > Math.min(until, unledAt + STRAGGLER_MS);
+        if (waited || away.every(({ failure }) => failure !== null)) return look;
+      } else {
+        unledAt = now;
+        this.#requireHope(topology, away, now > startingAt + STRAGGLER_MS);
+      }
       if (this.#stopping !== null) throw new RingkeepError('SHUTTING_DOWN', 'stopped while starting');
-      if (performance.now() > until) {
-        const text = `the cluster takes no writes after ${this.#flags.startMs} ms: ${missing}; see the logs`;
+      if (now > until) {
+        const causes = away.map(({ spec, failure }) => failure?.message ?? `${spec.name} is not attached`);
+        const why = [missing, ...causes].join('; ');
+        const text = `the cluster takes no writes after ${this.#flags.startMs} ms: ${why}; see the logs`;
         throw new RingkeepError('NOT_READY', `${text} in ${this.#layout.directory}`);
       }
       await delay(STATUS_POLL_MS);
     }
   }
 
-  async #look(): Promise<{ status: StatusReply | null; missing: string | null }> {
+  async #look(): Promise<Look> {
     const router = this.#router.running;
-    if (router === null) return { status: null, missing: 'the router does not run' };
-    const pids = new Map<string, number>();
-    for (const node of this.#nodes)
-      if (node.running !== null || !this.#without.has(node)) pids.set(node.spec.name, node.running?.pid ?? 0);
+    if (router === null) return { topology: null, away: this.#nodes, missing: 'the router does not run' };
     try {
       const status = await statusAt(router.address, STATUS_TIMEOUT_MS);
-      return { status, missing: whatIsMissing(status.topology, pids, obstaclesIn(status).reasons) };
+      const { topology } = status;
+      const pids = new Map(this.#nodes.map(({ spec, running }) => [spec.name, running?.pid ?? -1]));
+      const boots = attachedBoots(topology, pids);
+      const away = this.#nodes.filter(({ spec }) => !boots.has(spec.name));
+      if (this.#layout.existed) for (const { spec } of away) pids.delete(spec.name);
+      return { topology, away, missing: whatIsMissing(topology, pids, obstaclesIn(status).reasons) };
     } catch (error) {
       if (!(error instanceof RingkeepError)) throw error;
-      return { status: null, missing: error.message };
+      return { topology: null, away: this.#nodes, missing: error.message };
     }
   }
 }

@@ -49,16 +49,17 @@ function whenTold(again: () => void): Promise<NodeJS.Signals> {
   });
 }
 
-function reporter(json: boolean): ProcessReporter {
+/** Lines of JSON wait for `announced`: scripts take the first line for the ready line. */
+function reporter(json: boolean, announced: Promise<void>): ProcessReporter {
   if (json) {
+    const tell = (event: object) => void announced.then(() => printJson(event));
     return {
-      ended: (id, pid, reason, restartInMs) =>
-        void printJson({ event: 'ended', id, pid, reason, restartInMs }),
+      ended: (id, pid, reason, restartInMs) => tell({ event: 'ended', id, pid, reason, restartInMs }),
       restarted: (id, { address, http, pid }, reason) =>
-        void printJson({ event: 'restarted', id, address, http, pid, reason }),
-      joined: (id, { address, http, pid }) => void printJson({ event: 'joined', id, address, http, pid }),
-      left: (id) => void printJson({ event: 'left', id }),
-      failed: (id, reason) => void printJson({ event: 'failed', id, reason }),
+        tell({ event: 'restarted', id, address, http, pid, reason }),
+      joined: (id, { address, http, pid }) => tell({ event: 'joined', id, address, http, pid }),
+      left: (id) => tell({ event: 'left', id }),
+      failed: (id, reason) => tell({ event: 'failed', id, reason }),
     };
   }
   return {
@@ -84,10 +85,10 @@ function greeting(layout: Layout, ready: ReadyCluster): string {
     : 'kept when this ends; --ephemeral for a throw-away';
   const copies = replicationFactor === 1 ? 'on one node, without a copy' : `on ${replicationFactor} nodes`;
   const counted = nodes === 1 ? '1 node' : `${nodes} nodes`;
-  const running = ready.nodes.length < nodes ? `${ready.nodes.length} of ` : '';
   return [
     '',
-    `Ringkeep is ready: ${running}${counted}, ${partitions} partitions, each ${copies}.`,
+    `Ringkeep is ready: ${counted}, ${partitions} partitions, each ${copies}.`,
+    ...ready.absent.map(({ id, reason }) => `It runs without ${id} until that comes up: ${reason}`),
     '',
     `  URL    ${ready.url}`,
     `  Data   ${shortPath(layout.directory)} (${kept})`,
@@ -113,7 +114,15 @@ async function run(layout: Layout, flags: UpFlags): Promise<void> {
   const { port, json, logLevel, startTimeout, ack } = flags;
   if (!json && layout.existed && ack !== undefined)
     note('--ack is for a new cluster; this one has what `ringkeep ack` tells');
-  const cluster = new Cluster(layout, { port, logLevel, startMs: startTimeout, ack }, reporter(json));
+  let announce = () => {};
+  const announced = new Promise<void>((resolve) => {
+    announce = resolve;
+  });
+  const cluster = new Cluster(
+    layout,
+    { port, logLevel, startMs: startTimeout, ack },
+    reporter(json, announced),
+  );
   const told = whenTold(() => cluster.kill());
   try {
     if (!json) note(layout.existed ? `starting the cluster in ${shortPath(layout.directory)}` : 'starting');
@@ -126,6 +135,7 @@ async function run(layout: Layout, flags: UpFlags): Promise<void> {
         const { directory: data, ephemeral } = layout;
         await printJson({ event: 'ready', ...started, data, ephemeral });
       } else await print(greeting(layout, started));
+      announce();
       const signal = await told;
       if (!json) note(`${signal}: stopping; once more to stop at once`);
     }

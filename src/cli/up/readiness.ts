@@ -4,6 +4,24 @@
  */
 import type { Topology } from '../../common/topology.ts';
 
+/** Returns the boots of the nodes that are attached under their present `pids`, by id. */
+export function attachedBoots(
+  topology: Topology | null,
+  pids: ReadonlyMap<string, number>,
+): Map<string, number> {
+  const attached = (topology?.nodes ?? []).filter(({ id, alive, pid }) => alive && pids.get(id) === pid);
+  return new Map(attached.map(({ id, boot }) => [id, boot]));
+}
+
+/** Returns whether some partition has no majority of its voters without the `failed` nodes, nor of its previous ones. */
+export function lacksQuorum(topology: Topology | null, failed: readonly string[]): boolean {
+  return (topology?.records ?? []).some(({ voters, previousVoters }) =>
+    [voters, previousVoters].every(
+      (set) => 2 * set.filter(({ node }) => failed.includes(node)).length >= set.length,
+    ),
+  );
+}
+
 /**
  * Returns what is still missing, for people, or null when the cluster takes writes. `pids` are the nodes' by id; `reasons`
  * are why partitions are not served, as the router says.
@@ -14,10 +32,7 @@ export function whatIsMissing(
   reasons: ReadonlyMap<number, string> = new Map(),
 ): string | null {
   if (topology === null || topology.clusterId === '') return 'the cluster is not formed';
-  const boots = new Map<string, number>();
-  for (const node of topology.nodes) {
-    if (node.alive && pids.get(node.id) === node.pid) boots.set(node.id, node.boot);
-  }
+  const boots = attachedBoots(topology, pids);
   const away = [...pids.keys()].filter((id) => !boots.has(id));
   if (away.length > 0) return `not attached: ${away.join(', ')}`;
   const led = topology.records.filter(

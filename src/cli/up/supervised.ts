@@ -42,6 +42,9 @@ const HEALTHY_MS = 30_000;
 const DIRECTORY_WAIT_MS = 5_000;
 const DIRECTORY_POLL_MS = 100;
 
+/** A process that has ended so often is not counted on for a start of the cluster. */
+const ENDS_MAX = 3;
+
 /** Refusals that waiting does not mend. */
 const LASTING: ReadonlySet<string> = new Set(['WRONG_CLUSTER', 'WRONG_NODE', 'VERSION_MISMATCH']);
 
@@ -57,6 +60,8 @@ export class Supervised {
   #ready: ReadyLine | null = null;
   #restartMs = RESTART_MS_MIN;
   #kept: Promise<void> = Promise.resolve();
+  #ends = 0;
+  #failure: RingkeepError | null = null;
   /** Resolves if the cluster refuses this process for good. */
   readonly refused: Promise<RingkeepError>;
   #refuse: (error: RingkeepError) => void = () => {};
@@ -76,6 +81,22 @@ export class Supervised {
     return this.#ready;
   }
 
+  /** Why it cannot be counted on: its last start has failed, the cluster refuses it, or it keeps ending. */
+  get failure(): RingkeepError | null {
+    return this.#failure;
+  }
+
+  /** Starts it for the first time, and again and again if that fails. `onReady` is told if the first start succeeds. */
+  insist(onReady: (ready: ReadyLine) => void): void {
+    this.start().then(onReady, () => {
+      if (this.#child !== null) this.#kept = this.#keep(this.#child);
+    });
+  }
+
+  #errorOf({ error, reason }: ChildEnd): RingkeepError {
+    return error ?? new RingkeepError('INTERNAL', `${this.spec.name} ${reason}; see ${this.spec.logPath}`);
+  }
+
   /** Starts it for the first time. Rejects with the error it ended with. */
   async start(): Promise<ReadyLine> {
     const patience = performance.now() + DIRECTORY_WAIT_MS;
@@ -86,21 +107,15 @@ export class Supervised {
         this.#kept = this.#keep(child);
         return start.ready;
       }
-      const { error, reason } = start.end;
+      const { error } = start.end;
       if (this.#stop.signal.aborted) break;
       if (this.#takeAnotherPort(error)) continue;
       if (error?.code !== 'DIRECTORY_IN_USE' || performance.now() > patience) {
-        const { name, logPath } = this.spec;
-        throw error ?? new RingkeepError('INTERNAL', `${name} ${reason}; see ${logPath}`);
+        throw this.#errorOf(start.end);
       }
       await this.#pause(DIRECTORY_POLL_MS);
     }
     throw new RingkeepError('SHUTTING_DOWN', 'stopped while starting');
-  }
-
-  /** After a first start that has failed: goes on trying, as after any later end. */
-  keepTrying(): void {
-    if (this.#child !== null) this.#kept = this.#keep(this.#child);
   }
 
   /** Starts it no more when it ends. */
@@ -130,7 +145,9 @@ export class Supervised {
     const child = startChild(this.spec.name, this.spec.args(this.#listen), this.#log);
     this.#child = child;
     void child.refused.then((error) => {
-      if (LASTING.has(error.code)) this.#refuse(error);
+      if (!LASTING.has(error.code)) return;
+      this.#failure = error;
+      this.#refuse(error);
     });
     return child;
   }
@@ -164,6 +181,8 @@ export class Supervised {
     let readyAt = performance.now();
     for (;;) {
       const end = await child.ended;
+      this.#ends += 1;
+      if (this.#ready === null || this.#ends >= ENDS_MAX) this.#failure = this.#errorOf(end);
       this.#ready = null;
       if (this.#stop.signal.aborted) return;
       if (performance.now() - readyAt > HEALTHY_MS) this.#restartMs = RESTART_MS_MIN;
@@ -176,6 +195,7 @@ export class Supervised {
       child = this.#spawn();
       const start = await this.#whenStarted(child);
       if ('ready' in start) {
+        if (this.#ends < ENDS_MAX) this.#failure = null;
         readyAt = performance.now();
         this.#reporter.restarted(this.spec.name, start.ready, reason);
       }

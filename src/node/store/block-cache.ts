@@ -10,6 +10,8 @@ import type { CheckedBlock } from '../../common/tables/table-check.ts';
 const QUICK_BYTES_MAX = 64 * 1024;
 /** A read that takes longer than this, ms, has waited for the disk. */
 const QUICK_MS = 0.05;
+/** One that is further from the last slow one has more likely waited for a processor, which another thread would not help. */
+const SLOW_APART_MAX = 8;
 /** The share of the event loop's time that such reads may take, and how much of it at once, ms; beyond it other threads wait. */
 const WAITING_SHARE = 0.05;
 const WAITING_MS_MAX = 5;
@@ -19,28 +21,38 @@ export class BlockLoader {
   readonly #quick = Buffer.allocUnsafeSlow(QUICK_BYTES_MAX);
   /** When the time that reads have waited within the call is made up for, on the monotonic clock. */
   #evenAt = 0;
+  #sinceSlow = 0;
 
-  /** The contents of a block: at once if `blocking`, or while the disk is quick. */
-  load(file: OpenFile, block: CheckedBlock, blocking: boolean): Buffer | Promise<Buffer> {
+  /** The contents of a block: at once if `blocking`, or while the disk is quick. `fleeting`: they are needed until the next load. */
+  load(file: OpenFile, block: CheckedBlock, blocking: boolean, fleeting: boolean): Buffer | Promise<Buffer> {
     const { offset, bytes } = block;
     const began = performance.now();
     const isSmall = bytes <= QUICK_BYTES_MAX;
     if (!blocking && (!isSmall || (this.#evenAt - began) * WAITING_SHARE > WAITING_MS_MAX))
-      return file.read(Buffer.allocUnsafe(bytes), offset).then((stored) => contentsOf(file, block, stored));
+      return file
+        .read(Buffer.allocUnsafe(bytes), offset)
+        .then((stored) => unpack(checked(file, block, stored)));
     const stored = file.readSync(
       isSmall ? this.#quick.subarray(0, bytes) : Buffer.allocUnsafe(bytes),
       offset,
     );
-    const tookMs = performance.now() - began;
-    if (tookMs > QUICK_MS) this.#evenAt = Math.max(this.#evenAt, began) + tookMs / WAITING_SHARE;
-    return contentsOf(file, block, stored);
+    this.#account(began, performance.now() - began);
+    return unpack(checked(file, block, stored), fleeting);
+  }
+
+  #account(began: number, tookMs: number): void {
+    this.#sinceSlow++;
+    if (tookMs <= QUICK_MS) return;
+    if (this.#sinceSlow <= SLOW_APART_MAX)
+      this.#evenAt = Math.max(this.#evenAt, began) + tookMs / WAITING_SHARE;
+    this.#sinceSlow = 0;
   }
 }
 
-function contentsOf(file: OpenFile, { offset, checksum }: CheckedBlock, stored: Buffer): Buffer {
+function checked(file: OpenFile, { offset, checksum }: CheckedBlock, stored: Buffer): Buffer {
   if (checksumOf(stored) !== checksum)
     throw new StoreDamage(file.name, `the block at ${offset} fails its checksum`);
-  return unpack(stored);
+  return stored;
 }
 
 /** What a block weighs in the cache besides its bytes. */
@@ -67,15 +79,19 @@ export class BlockCache {
   readonly #takesEvery: number;
   #offered = 0;
 
-  /** Once it is full it takes one of every so many blocks: those that are read often get in, the others die young, which is cheap. */
+  /** Once it is full it takes one of every so many blocks: those that are read often get in, the others need no memory. */
   constructor(bytesMax: number, takesEvery = 1) {
     this.#takesEvery = takesEvery;
     this.#bytesMax = bytesMax;
   }
 
+  /** Whether the next block that is read is to be added. */
+  takesNext(): boolean {
+    return this.#bytes + QUICK_BYTES_MAX <= this.#bytesMax || ++this.#offered % this.#takesEvery === 0;
+  }
+
   add(home: Map<number, Cached>, offset: number, contents: Buffer): Buffer {
-    const isFull = this.#bytes + contents.length + ENTRY_BYTES > this.#bytesMax;
-    if ((isFull && ++this.#offered % this.#takesEvery !== 0) || home.has(offset)) return contents;
+    if (home.has(offset)) return contents;
     const block = { contents, home, offset, used: false };
     home.set(offset, block);
     this.#blocks.add(block);

@@ -16,15 +16,9 @@ import { LiveTables } from './live-tables.ts';
 import type { LevelStoreOptions } from './options.ts';
 import { RecentRows } from './recent-rows.ts';
 import { pageOf } from './runs.ts';
-import type { Found } from './table.ts';
 import type { TableSet } from './table-set.ts';
 
 const ROWS_TAKEN_EVERY = 16;
-
-/** A copy: whoever keeps a value must not keep all that lies around it. */
-function copyOf(found: Found): Buffer | undefined {
-  return found ? Buffer.from(found) : undefined;
-}
 
 /** See the head of this file. Everything fails with a DiskError. */
 export class StoreReader {
@@ -56,10 +50,12 @@ export class StoreReader {
     if (this.#closed.signal.aborted) throw closedError();
     const hash = hashOfKey(key);
     const recent = this.recent.find(key, hash);
-    if (recent !== undefined) return copyOf(recent);
+    if (recent !== undefined) return recent ?? undefined;
     try {
       const found = this.tables.set.find(key, hash, blocking);
-      return found instanceof Promise ? this.#reading(() => found).then(copyOf) : copyOf(found);
+      return found instanceof Promise
+        ? this.#reading(() => found).then((late) => late ?? undefined)
+        : (found ?? undefined);
     } catch (error) {
       return this.fail(error);
     }

@@ -170,11 +170,11 @@ export class RecentRows {
     }
   }
 
-  /** Finds the newest version of a row, as a view on its slab. `hash` is the key's. */
+  /** Finds the newest version of a row. `hash` is the key's. */
   find(key: Uint8Array, hash: number): Found {
     for (const slab of this.#slabs) {
       const found = slab.find(key, hash);
-      if (found !== undefined) return found;
+      if (found !== undefined) return found && Buffer.from(found);
     }
     return undefined;
   }

@@ -18,7 +18,7 @@ export interface TableMemory {
   readonly indexes: BlockCache;
 }
 
-/** What is found of a key: its value, null for a deletion, undefined for nothing. */
+/** What is found of a key: a copy of its value, null for a deletion, undefined for nothing. */
 export type Found = Buffer | null | undefined;
 
 /** Goes on with a result: at once if it is there, else when it has come. */
@@ -61,7 +61,7 @@ export class Table {
     await checkTable(this.file, this.entry).finally(() => this.release());
   }
 
-  /** Finds the newest version of a row, as a view on its block. `hash` is the key's. */
+  /** Finds the newest version of a row. `hash` is the key's. */
   find(key: Uint8Array, hash: number, blocking: boolean): Found | Promise<Found> {
     const { index, filter } = this.#parts;
     const { rows, indexes } = this.#memory;
@@ -72,7 +72,8 @@ export class Table {
         if (filters !== null && !mayHave(filters, block.offset, hash)) return undefined;
         return whenThere(this.#block(block, rows, blocking), (bytes) => {
           const entries = new BlockReader(bytes);
-          return entries.seek(key) && entries.compare(key) === 0 ? entries.value() : undefined;
+          const value = entries.seek(key) && entries.compare(key) === 0 ? entries.value() : undefined;
+          return value && Buffer.from(value);
         });
       });
     });
@@ -112,8 +113,9 @@ export class Table {
       cached.used = true;
       return cached.contents;
     }
-    const loaded = this.#memory.loader.load(this.file, block, blocking);
-    return cache === null
+    const fleeting = cache?.takesNext() === false;
+    const loaded = this.#memory.loader.load(this.file, block, blocking, fleeting);
+    return cache === null || fleeting
       ? loaded
       : whenThere(loaded, (contents) => cache.add(this.#cached, block.offset, contents));
   }

@@ -1,0 +1,51 @@
+/** `ringkeep up` on a cluster of which some nodes do not start. */
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, expect, it } from 'vitest';
+import { eventually } from '../support/processes.ts';
+import { cleanUpAfterEach, startUp } from '../support/up-cluster.ts';
+
+const data = mkdtempSync(join(tmpdir(), 'ringkeep-test-'));
+cleanUpAfterEach();
+afterAll(() => rmSync(data, { recursive: true, force: true }));
+
+function block(id: string): void {
+  renameSync(join(data, id), join(data, `${id}.kept`));
+  writeFileSync(join(data, id), '');
+}
+
+it('starts without a node that fails or hangs, keeps trying, and fails without a quorum', async () => {
+  const start = () => startUp(['--data', data, '--partitions', '3']);
+  let up = await start();
+  await up.run(['put', 'k', '7']);
+  await up.end('SIGTERM');
+
+  block('n2');
+  up = await start();
+  expect(up.ready).toMatchObject({
+    event: 'ready',
+    absent: [{ id: 'n2' }],
+    nodes: [{ id: 'n1' }, { id: 'n3' }],
+  });
+  expect((await up.run(['get', 'k'])).stdout).toContain('7');
+  rmSync(join(data, 'n2'));
+  renameSync(join(data, 'n2.kept'), join(data, 'n2'));
+  await eventually(
+    'n2 to run',
+    (missing) => up.events.find(({ event }) => event === 'restarted') ?? missing('not yet'),
+  );
+  await up.end('SIGTERM');
+
+  // Reading a pipe that nobody writes to never ends.
+  rmSync(join(data, 'n2', 'FORMAT'));
+  execFileSync('mkfifo', [join(data, 'n2', 'FORMAT')]);
+  up = await start();
+  expect(await up.end('SIGTERM')).toBe(0);
+  expect(up.ready).toMatchObject({ absent: [{ id: 'n2', reason: expect.stringContaining('not attached') }] });
+
+  block('n2');
+  block('n3');
+  await expect(start()).rejects.toThrow(/up ended with 1.*n2.*n3/);
+}, 180_000);
