@@ -13,6 +13,7 @@ import type { Mutant } from './mutant.ts';
 import { RANGE_MUTANTS } from './ranges.ts';
 import { READ_MUTANTS } from './reads.ts';
 import { REPLICATION_MUTANTS } from './replication.ts';
+import { ROT_MUTANTS } from './rot.ts';
 import { SALT_MUTANTS } from './salts.ts';
 import { SCRUB_MUTANTS } from './scrubs.ts';
 import { STORAGE_MUTANTS } from './storage.ts';
@@ -31,6 +32,7 @@ export const LISTS = [
   'counters.ts',
   'locks.ts',
   'ranges.ts',
+  'rot.ts',
 ] as const;
 
 /** Every mutant of this repository. */
@@ -47,4 +49,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...COUNTER_MUTANTS,
   ...LOCK_MUTANTS,
   ...RANGE_MUTANTS,
+  ...ROT_MUTANTS,
 ];

@@ -8,7 +8,7 @@ import { partitionOf } from '../../src/common/hash.ts';
 import { MOVE_BYTES_MIN } from '../../src/common/limits.ts';
 import { Cluster, type ClusterShape, drawShape } from './cluster.ts';
 import { describeKey, judge } from './history.ts';
-import { FAULT_WEIGHTS, type FaultWeights, Nemesis, type PlannedFault, planFaults } from './nemesis.ts';
+import { type FaultWeights, Nemesis, type PlannedFault, planFaults, weightsOf } from './nemesis.ts';
 import { isRanged } from './range-readers.ts';
 import type { WorkloadClient } from './workload.ts';
 import { DEFAULT_READ, SINGLE } from './workload.ts';
@@ -56,7 +56,7 @@ const ROUTERS_MS = 5_000;
 export function simulate(seed: number, options: SimulationOptions = {}): SimulationResult {
   const world = new World(seed, options.print ?? null, options.flags);
   const cluster = new Cluster(world, drawShape(world, options.shape ?? {}));
-  const weights = { ...FAULT_WEIGHTS, ...options.faults };
+  const weights = { ...weightsOf(seed), ...options.faults };
   const durationMs = options.faultMs ?? world.between(1_500, 3_500);
   const plan = planFaults(seed, weights, durationMs, options.faultEveryMs ?? world.between(30, 200));
   try {

@@ -24,6 +24,7 @@ export interface DirectoryCopy {
   readonly topology: Topology | null;
   readonly files: ReturnType<SimDisk['contents']>;
   readonly rows: ReturnType<SimStore['contents']>;
+  readonly blocks: Pick<SimStore['blocks'], 'bad' | 'lost'>;
   readonly shadow: ShadowWal;
 }
 
@@ -85,7 +86,17 @@ export class SimDirectory {
     const { disk, store, format, topology } = this;
     const shadow = this.around.invariants.copied(this.node);
     const { incarnation, boot } = { incarnation: '', boot: 0, ...format };
-    return { incarnation, boot, lsn, topology, files: disk.contents(), rows: store.contents(), shadow };
+    const blocks = { bad: store.blocks.bad, lost: store.blocks.lost };
+    return {
+      incarnation,
+      boot,
+      lsn,
+      topology,
+      files: disk.contents(),
+      rows: store.contents(),
+      blocks,
+      shadow,
+    };
   }
 
   /** Puts a copy in its place, while no process runs on it. */
@@ -94,6 +105,7 @@ export class SimDirectory {
     this.topology = copy.topology;
     this.disk.putBack(copy.files);
     this.store.putBack(copy.rows);
+    Object.assign(this.store.blocks, copy.blocks);
     this.around.invariants.putBack(this.node, copy.shadow);
     this.isOldCopy = true;
     this.needsWitness = false;

@@ -11,7 +11,7 @@ import { createRandom, type Random } from '../../src/common/random.ts';
 import type { Topology } from '../../src/common/topology.ts';
 import type { PeerMessage, Reply, Request } from '../../src/common/wire/messages.ts';
 import type { NodeCoreOptions } from '../../src/node/core/api.ts';
-import type { Effects, StoreEffect } from '../../src/node/core/effects.ts';
+import type { Effects } from '../../src/node/core/effects.ts';
 import { NodeCore } from '../../src/node/core/node-core.ts';
 import type { Wal } from '../../src/node/wal/types.ts';
 import { type OpenedWal, openWal } from '../../src/node/wal/wal.ts';
@@ -20,6 +20,7 @@ import type { ClientChecks } from './client-checks.ts';
 import type { ControlLinks, ToNode } from './control-links.ts';
 import { heartbeatOf } from './heartbeat.ts';
 import { NodeSessions } from './node-sessions.ts';
+import { NodeStore } from './node-store.ts';
 import { describeMessage, type PeerLinks } from './peer-links.ts';
 import { type NodePlace, registerOf } from './register.ts';
 import type { RowChecks } from './row-checks.ts';
@@ -66,6 +67,7 @@ export class SimNode {
   /** By heartbeat of this run: the core's own last durable record, as the checks know it. */
   private told: number[] = [];
   private readonly sessions: NodeSessions;
+  private readonly storage: NodeStore;
   /** This machine's clock rate and wall clock offset. */
   private readonly clockRate: number;
   private readonly wallOffsetMs: number;
@@ -85,6 +87,10 @@ export class SimNode {
     this.sessions = new NodeSessions(id, world, around.clients);
     const later = (delayMs: number, run: () => void): void => this.later(delayMs, run);
     this.directory = new SimDirectory(id, around, later);
+    this.storage = new NodeStore(id, this.directory, around, {
+      event: (run) => this.event(run),
+      restart: () => this.restart(),
+    });
   }
 
   /** Of the directory, as of the last start on it; empty before there was one. */
@@ -237,9 +243,14 @@ export class SimNode {
     world.check(this.directory.isOldCopy, () => `${this.id} is rejected: ${reason}`);
     world.trace(`${this.id}: has found out that its directory is an old copy`);
     this.write(() => this.directory.renew());
+    this.restart();
+  }
+
+  /** The process ends by itself, and is started again. */
+  private restart(): void {
     if (this.core !== null) this.around.stopNode(this);
     const { life } = this;
-    world.schedule(20, () => {
+    this.around.world.schedule(20, () => {
       if (!this.running && life === this.life) this.start();
     });
   }
@@ -275,7 +286,7 @@ export class SimNode {
   }
 
   private recover(): void {
-    const { world, invariants, core: options } = this.around;
+    const { world, core: options } = this.around;
     let opened: OpenedWal;
     try {
       this.directory.open();
@@ -285,11 +296,11 @@ export class SimNode {
       if (!endsProcess(error)) throw error;
       return this.startLater(error);
     }
-    const { wal, replicas, lastLsn, entries, problems } = opened;
-    for (const { damage, meta } of replicas) if (damage !== null || meta.damaged) world.count('damage found');
+    const { wal, replicas: found, lastLsn, entries, problems } = opened;
+    for (const { damage, meta } of found) if (damage !== null || meta.damaged) world.count('damage found');
     for (const problem of problems) world.trace(`${this.id}: WAL: ${problem}`);
     this.wal = wal;
-    invariants.recovered(this.id, this.boot, replicas);
+    const replicas = this.storage.open(this.boot, found);
     this.core = new NodeCore({
       ...options,
       nodeId: this.id,
@@ -299,7 +310,10 @@ export class SimNode {
       random: () => world.random.next(),
     });
     const { store, topology } = this.directory;
-    this.event((core) => core.restore({ replicas, entries, store, lastLsn, topology }));
+    this.event((core) => {
+      core.restore({ replicas, entries, store, lastLsn, topology });
+      this.storage.restored(core);
+    });
   }
 
   private openWal(): OpenedWal {
@@ -316,6 +330,7 @@ export class SimNode {
         durable: (lsn) => {
           if (life !== this.life) return;
           this.guard(() => invariants.synced(this.id, lsn));
+          this.storage.durable(lsn);
           this.event((core) => core.durable(lsn));
         },
         full: (full) => {
@@ -437,7 +452,7 @@ export class SimNode {
       wal.read(partition, from, countMax, bytesMax, (error, result) => this.event(() => done(error, result)));
     }
     if (effects.walFloors !== null) wal.truncateHead(effects.walFloors.floors, effects.walFloors.keepBytes);
-    for (const effect of effects.store) this.carryOutStore(effect);
+    for (const effect of effects.store) this.storage.carryOut(effect);
     this.sendPeers(effects.peers);
     for (const reply of effects.sealReplies) invariants.sealAnswered(this.id, reply);
     if (effects.sealReplies.length > 0) control.toControllers(this.id, { sealReplies: effects.sealReplies });
@@ -448,33 +463,6 @@ export class SimNode {
       world.trace(`${this.id}: ${level} ${event} ${JSON.stringify(fields)}`);
     }
     if (effects.topologyChanged !== null) this.directory.topology = core.topology();
-  }
-
-  private carryOutStore(effect: StoreEffect): void {
-    const { store } = this;
-    switch (effect.kind) {
-      case 'write':
-        this.around.rows.batch(this.id, effect.batch);
-        store.write(effect.batch, (error) => this.event(() => effect.done(error)));
-        break;
-      case 'get':
-        store.get(effect.key, (error, value) => this.event(() => effect.done(error, value)));
-        break;
-      case 'openView':
-        store.openView((error, view) => this.event(() => effect.done(error, view)));
-        break;
-      case 'readView':
-        effect.view.read(effect, (error, result) => this.event(() => effect.done(error, result)));
-        break;
-      case 'closeView':
-        effect.view.close();
-        break;
-      case 'sync':
-        store.sync((error) => this.event(() => effect.done(error)));
-        break;
-      case 'clear':
-        store.clear(effect.from, effect.to, () => {});
-    }
   }
 
   private sendPeers(sent: Effects['peers']): void {

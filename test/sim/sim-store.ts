@@ -10,6 +10,7 @@
 import { type Callback, DiskError, type DiskErrorCode } from '../../src/common/disk.ts';
 import { assert } from '../../src/common/errors.ts';
 import type { Page, PageRange, Store, StoreRow, StoreView, StoreWrite } from '../../src/node/store.ts';
+import { BadBlocks, spanOf } from './bad-blocks.ts';
 
 /** What the store needs from the simulator, and its speeds in virtual ms. */
 export interface SimStoreOptions {
@@ -110,6 +111,7 @@ type Job = { readonly delayMs: number; run(): void };
  * again.
  */
 export class SimStore implements Store {
+  readonly blocks = new BadBlocks();
   readonly #options: Required<SimStoreOptions>;
   #rows = new Rows();
   /** True while a view may hold `#rows`. */
@@ -140,17 +142,20 @@ export class SimStore implements Store {
   }
 
   get(key: Uint8Array, done: Callback<Uint8Array | undefined>): void {
-    this.#readLater((rows) => done(null, copyOf(rows.get(key))), done);
+    this.#readLater([key], (rows) => done(null, copyOf(rows.get(key))), done);
   }
 
   getSync(key: Uint8Array): Uint8Array | undefined {
     if (this.#closed) throw closedError();
+    const error = this.blocks.ofKeys([key]);
+    if (error !== null) throw error;
     return copyOf(this.#rows.get(key));
   }
 
   getMany(keys: readonly Uint8Array[], done: Callback<(Uint8Array | undefined)[]>): void {
     const wanted = [...keys];
     this.#readLater(
+      wanted,
       (rows) =>
         done(
           null,
@@ -265,6 +270,22 @@ export class SimStore implements Store {
     return true;
   }
 
+  /** Returns all rows as they were written, also those of bad blocks. */
+  allRows(): readonly StoreRow[] {
+    return this.#rows.read({ from: Buffer.alloc(0), to: Buffer.of(0xff), bytesMax: Number.POSITIVE_INFINITY })
+      .rows;
+  }
+
+  /** Cuts bad blocks out, as a start does: their rows are gone, or what they had overwritten is back. */
+  cutOut(): void {
+    for (const { keys, older } of this.blocks.takeFound()) {
+      const { rows } = this.#rows.read({ ...spanOf(keys), bytesMax: Number.POSITIVE_INFINITY });
+      const batch = [...rows.map(({ key }) => ({ key, value: null })), ...older];
+      this.#own().apply(batch);
+      this.#durable.apply(batch);
+    }
+  }
+
   /** Fails every later write and sync with `code`, changing nothing, until the store is restarted. */
   failWith(code: DiskErrorCode): void {
     this.#failure = code;
@@ -316,8 +337,11 @@ export class SimStore implements Store {
       read: (range, done) => {
         assert(life === this.#life, 'a view is not used after a crash');
         this.#later(this.#delay(this.#options.readMs), () => {
-          if (!open || this.#closed) done(new DiskError('EOTHER', 'the view is closed'));
-          else done(null, rows.read(range));
+          if (!open || this.#closed) return done(new DiskError('EOTHER', 'the view is closed'));
+          const page = rows.read(range);
+          const error = this.blocks.ofPage(range, page);
+          if (error !== null) done(error);
+          else done(null, page);
         });
       },
       close: () => {
@@ -327,12 +351,17 @@ export class SimStore implements Store {
   }
 
   /** Reads at the call or at the callback: both see every write that had finished at the call. */
-  #readLater(read: (rows: Rows) => void, failed: (error: DiskError) => void): void {
+  #readLater(
+    keys: readonly Uint8Array[],
+    read: (rows: Rows) => void,
+    failed: (error: DiskError) => void,
+  ): void {
     const early = this.#options.random() < 0.5;
     const rows = this.#rows;
     if (early) this.#shared = true;
     this.#later(this.#delay(this.#options.readMs + this.#slowMs), () => {
-      if (this.#closed) failed(closedError());
+      const error = this.#closed ? closedError() : this.blocks.ofKeys(keys);
+      if (error !== null) failed(error);
       else read(early ? rows : this.#rows);
     });
   }

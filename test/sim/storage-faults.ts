@@ -1,4 +1,7 @@
-/** Faults of node disks: flipped bits, a full disk, slow fsyncs and reads, and one that fails and takes its process with it. */
+/** Faults of node disks: flipped bits, bad blocks, a full disk, slow fsyncs and reads, and one that fails and takes its process with it. */
+import { relativeKey } from '../../src/node/core/layout.ts';
+import type { StoreRow } from '../../src/node/store.ts';
+import { overlap, spanOf } from './bad-blocks.ts';
 import type { Injection } from './injection.ts';
 import type { DirectoryCopy } from './sim-directory.ts';
 import type { SimNode } from './sim-node.ts';
@@ -10,6 +13,52 @@ export function damage(injection: Injection): boolean {
   injection.cluster.world.count('damaged');
   if (injection.chance(0.7)) injection.restart(node, 'process', 300);
   return true;
+}
+
+/** Damages a block of a node's store, at rest or while it runs. It waits a little first, so that rows have older versions. */
+export function rot(injection: Injection): boolean {
+  const node = injection.victim();
+  const { store } = node;
+  const earlier = store.allRows();
+  injection.unlessHealed(injection.between(0, 200), () => {
+    if (node.store !== store || !injection.mayInjure(node) || node.directory.needsWitness) return;
+    const atRest = injection.chance(0.3);
+    if (atRest) injection.restart(node, injection.pick(['power', 'process']), 300);
+    spoilBlock(injection, node, earlier, atRest);
+  });
+  return false;
+}
+
+function spoilBlock(
+  injection: Injection,
+  node: SimNode,
+  earlier: readonly StoreRow[],
+  atRest: boolean,
+): void {
+  const { world, invariants } = injection.cluster;
+  const { blocks } = node.store;
+  const all = node.store.allRows().map(({ key }) => key);
+  if (all.length === 0) return;
+  // The table first: some have a single row.
+  const tableOf = (key: Uint8Array): number => relativeKey(key)[0]!;
+  const table = injection.chance(0.4) ? tableOf(all[0]!) : injection.pick([...new Set(all.map(tableOf))]);
+  const at = all.indexOf(injection.pick(all.filter((key) => tableOf(key) === table)));
+  const keys = all.slice(at, at + injection.pick([1, 1, 4, 30]));
+  const older = injection.chance(0.5)
+    ? earlier.filter(({ key }) => overlap(spanOf([key]), spanOf(keys)))
+    : [];
+  const stops = injection.chance(0.5);
+  blocks.bad = [...blocks.bad, { keys, older, stops, late: atRest && !stops }];
+  invariants.tainted(node.id);
+  injection.trace(`${keys.length} rows of ${node.id} rot, from ${Buffer.from(keys[0]!).toString('hex')} on`);
+  injection.bites();
+  world.count(atRest ? 'rot at rest' : 'rot while running');
+  world.count(`rot in table ${table}`);
+  // What nobody reads is found by the node's own rounds over its blocks.
+  injection.unlessHealed(injection.between(300, 2_000), () => {
+    if (node.running && !node.paused && node.store.blocks.bad.length > 0)
+      injection.restart(node, 'process', 50);
+  });
 }
 
 /**

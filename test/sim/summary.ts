@@ -2,7 +2,7 @@
  * What many seeds did together: operations, faults that bit by kind, and how often each path of the protocol was taken. A
  * simulation that stops injuring proves nothing, so a path that is never taken is a finding.
  */
-import { FAULT_KINDS } from './nemesis.ts';
+import { FAULT_KINDS, type FaultKind, weightsOf } from './nemesis.ts';
 
 /** What one seed did; `counts` are pairs, so that they can be sent between processes. */
 export interface SeedResult {
@@ -103,7 +103,6 @@ export const PATHS: readonly string[] = [
   'sync failed',
   'wal truncate',
   'wiped',
-  ...FAULT_KINDS.map((kind) => `fault ${kind}`),
 ];
 
 export class Summary {
@@ -113,8 +112,13 @@ export class Summary {
   readonly failures: number[] = [];
   /** By name: how often, and in how many seeds. */
   readonly counts = new Map<string, { total: number; seeds: number }>();
+  /** By kind of fault: how many of the seeds may have it. */
+  readonly exposed = new Map<FaultKind, number>();
 
-  add({ operations, virtualMs, counts }: SeedResult): void {
+  add({ seed, operations, virtualMs, counts }: SeedResult): void {
+    const weights = weightsOf(seed);
+    for (const kind of FAULT_KINDS)
+      if (weights[kind] > 0) this.exposed.set(kind, (this.exposed.get(kind) ?? 0) + 1);
     this.seeds += 1;
     this.operations += operations;
     this.virtualMs += virtualMs;
@@ -169,7 +173,7 @@ function completedOf(total: (name: string) => number): number {
 const LEAST = { operations: 300, leaders: 2, faultKinds: 3, partWithFault: 0.05 };
 
 /** What seeds have left out that they should have done, when there were enough of them: empty if nothing. */
-export function shortfalls({ seeds, counts }: Summary): string[] {
+export function shortfalls({ seeds, counts, exposed }: Summary): string[] {
   if (seeds < SEEDS_ENOUGH) return [];
   const found = PATHS.filter((name) => !counts.has(name)).map((name) => `never taken: ${name}`);
   const total = (name: string): number => counts.get(name)?.total ?? 0;
@@ -185,8 +189,9 @@ export function shortfalls({ seeds, counts }: Summary): string[] {
     if (average < least) found.push(`${average.toFixed(1)} ${name} a seed, not ${least}`);
   }
   for (const [at, kind] of FAULT_KINDS.entries()) {
-    if (withFault[at]! < seeds * LEAST.partWithFault)
-      found.push(`${kind} in ${withFault[at]} seeds of ${seeds}`);
+    const among = exposed.get(kind) ?? 0;
+    if (withFault[at]! < Math.floor(among * LEAST.partWithFault))
+      found.push(`${kind} in ${withFault[at]} seeds of ${among}`);
   }
   return found;
 }

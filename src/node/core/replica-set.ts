@@ -64,7 +64,8 @@ export class ReplicaSet {
     try {
       state = this.readState(partition, meta, input);
     } catch (error) {
-      if (!(error instanceof DamagedRowError)) throw error;
+      const unreadable = error instanceof DiskError && error.code === 'EIO';
+      if (!unreadable && !(error instanceof DamagedRowError)) throw error;
       damage ??= error.message;
     }
     const { mark, sessions, checkpointIndex } = state;
@@ -110,7 +111,7 @@ export class ReplicaSet {
     return { mark: BLANK, sessions, ...tables, checkpointIndex: 0 };
   }
 
-  /** What the store has applied of a copy. Throws `DamagedRowError`. */
+  /** What the store has applied of a copy. Throws `DamagedRowError`, or the store's `DiskError`. */
   private readState(partition: number, meta: ReplicaMeta, input: RestoreInput): MachineState {
     const rowOf = (table: number): Buffer | null => {
       const bytes = input.store.getSync(storeKey(partition, meta.generation, table, NO_BYTES));

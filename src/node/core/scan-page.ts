@@ -129,6 +129,7 @@ function readPage(
   const { reverse = false, rowsMax = 0, content = 'SCAN_ROWS' } = scan;
   const { from, to } = leftOf(rangeOf(request.keyspace, scan), scan);
   const took = (error: DiskError | null, page?: Page): void => {
+    if (error?.code === 'EIO') replica.readFailed('a page of a scan', error);
     if (error !== null || page === undefined) return done(failedRead(partition, error), null);
     const rows = pageRows(page, content === 'SCAN_ROWS');
     if (rows === null) {

@@ -1,0 +1,48 @@
+/** Damaged blocks of the store give no wrong answer and are mended; and the checks would tell if a store hid them. */
+import { afterEach, describe, expect, it, vi } from 'vitest';
+import { BadBlocks } from './bad-blocks.ts';
+import { weightsOf } from './nemesis.ts';
+import { type SimulationOptions, simulate } from './run.ts';
+import { onlyFaults } from './shrink.ts';
+
+const SEEDS = 12;
+const ROT = { shape: { nodes: 3, replicationFactor: 3 }, faults: onlyFaults(['rot']), faultEveryMs: 100 };
+
+/** Runs the seeds, and returns the names of the paths that they have taken. */
+function pathsOf(options: SimulationOptions): string[] {
+  return Array.from({ length: SEEDS }, (_, at) => [...simulate(at + 1, options).counts.keys()]).flat();
+}
+
+afterEach(() => {
+  vi.restoreAllMocks();
+});
+
+describe('bad blocks', { timeout: 120_000 }, () => {
+  it('break no promise in any table, however they are found', () => {
+    const paths = pathsOf(ROT);
+    const wanted = [
+      ...[1, 2, 3, 4, 5, 6, 7].map((table) => `rot in table ${table}`),
+      'rot at rest',
+      'rot while running',
+      'rows lost at a start',
+      'bad block stopped a node',
+      'bad block failed a get',
+      'bad block failed a readView',
+    ];
+    expect(wanted.filter((path) => !paths.includes(path))).toEqual([]);
+  });
+
+  it('fail the checks when a store cuts them out without telling', () => {
+    const { takeFound } = BadBlocks.prototype;
+    vi.spyOn(BadBlocks.prototype, 'takeFound').mockImplementation(function (this: BadBlocks) {
+      const found = takeFound.call(this);
+      this.lost = [];
+      return found;
+    });
+    expect(() => pathsOf(ROT)).toThrow(/, committed is |rows of \d+: without|invariant 10/);
+  });
+
+  it('come unasked only in seeds above those that mutants have on record', () => {
+    expect([500, 501].map((seed) => weightsOf(seed).rot > 0)).toEqual([false, true]);
+  });
+});
