@@ -35,4 +35,22 @@ export const ROT_MUTANTS: readonly Mutant[] = [
     caught: /threw: .*a block failed its checksum/,
     options: ROT,
   },
+  {
+    name: 'one of two voters is elected alone while the other is only silent',
+    breaks: 'G1',
+    file: 'src/router/controller/two-voters.ts',
+    from: "=== 'lost'",
+    to: "!== 'healthy'",
+    caught: /wait for one that is only silent/,
+    suite: 'src/router/controller/two-voters.test.ts',
+  },
+  {
+    name: 'one of three is elected alone, like one of two voters',
+    breaks: 'G1',
+    file: 'src/router/controller/two-voters.ts',
+    from: 'set.length === 2 && ',
+    to: '',
+    caught: /are the only set whose survivor is elected alone/,
+    suite: 'src/router/controller/two-voters.test.ts',
+  },
 ];

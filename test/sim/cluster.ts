@@ -64,7 +64,7 @@ export interface ClusterNumbers {
 /** Default acknowledgements of clusters: of a third of the seeds each. */
 const DEFAULT_ACKS = ['quorum', 'leader', 'all'] as const;
 
-/** Part of the seeds with one or two copies: of those no replica may be lost, so the nemesis takes none. */
+/** Part of the seeds with one or two copies: of those the nemesis takes no replica, except one of two by `rot`. */
 const FEW_COPIES = 0.08;
 
 /** Draws nodes and copies. */

@@ -99,11 +99,11 @@ export class Injection {
     return led !== undefined && this.chance(0.5) ? led : this.pick(nodes);
   }
 
-  /** Whether the loss of what a node holds leaves every partition its quorum of intact replicas. */
-  mayInjure(node: SimNode): boolean {
+  /** Whether the loss of what a node holds leaves every partition its quorum of intact replicas, or with `oneOfTwo` one of two steady voters. */
+  mayInjure(node: SimNode, oneOfTwo = false): boolean {
     const { invariants, ghosts } = this.cluster;
     if (!node.running || node.paused || ghosts.some(({ length }) => length === 0)) return false;
-    return ghosts.every(({ partition }) => invariants.toleratesLoss(partition, node.id));
+    return ghosts.every(({ partition }) => invariants.toleratesLoss(partition, node.id, oneOfTwo));
   }
 
   /** Whether the topology store may lose records: no replica that they name is lost, or may turn out to be. */

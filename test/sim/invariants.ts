@@ -69,7 +69,7 @@ export class Invariants {
   }
 
   /** Whether every set of a partition's record keeps a quorum of intact replicas when this node's replica is lost (G1). */
-  toleratesLoss(partition: number, node: string): boolean {
+  toleratesLoss(partition: number, node: string, oneOfTwo = false): boolean {
     const { record, forgotten } = this.facts.partition(partition);
     if (forgotten > 0 || record === null) return false;
     return [record.voters, record.previousVoters].every((set) => {
@@ -77,6 +77,8 @@ export class Invariants {
       const isMade = (voter: Replica): boolean =>
         this.facts.node(voter.node).wal.durable.get(partition)?.meta?.replica === voter.id;
       const intact = set.filter((voter) => voter.node !== node && isMade(voter) && !this.facts.isLost(voter));
+      if (oneOfTwo && set.length === 2 && record.established && record.learners.length === 0)
+        return intact.length > 0;
       return set.length === 0 || intact.length >= quorumSize(set.length);
     });
   }

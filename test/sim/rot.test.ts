@@ -32,6 +32,22 @@ describe('bad blocks', { timeout: 120_000 }, () => {
     expect(wanted.filter((path) => !paths.includes(path))).toEqual([]);
   });
 
+  it('are mended in one of two voters, also amid crashes, splits and changes of the controller', () => {
+    const faults = { ...onlyFaults(['crash', 'split', 'controller', 'move']), rot: 20 };
+    const paths = pathsOf({ shape: { nodes: 3, replicationFactor: 2 }, faults, faultEveryMs: 150 });
+    expect(paths.filter((path) => path === 'rot in one of two voters').length).toBeGreaterThan(SEEDS / 2);
+  });
+
+  it.each([1023, 1028, 1032])(
+    'are mended in one of two voters whose learner was struck off, seed %i',
+    (seed) => {
+      const shape = { nodes: 2 + (seed % 3), replicationFactor: 2 };
+      expect(simulate(seed, { shape, faults: { rot: 25 } }).counts.has('rot in one of two voters')).toBe(
+        true,
+      );
+    },
+  );
+
   it('fail the checks when a store cuts them out without telling', () => {
     const { takeFound } = BadBlocks.prototype;
     vi.spyOn(BadBlocks.prototype, 'takeFound').mockImplementation(function (this: BadBlocks) {

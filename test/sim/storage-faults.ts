@@ -21,10 +21,15 @@ export function rot(injection: Injection): boolean {
   const { store } = node;
   const earlier = store.allRows();
   injection.unlessHealed(injection.between(0, 200), () => {
-    if (node.store !== store || !injection.mayInjure(node) || node.directory.needsWitness) return;
-    const atRest = injection.chance(0.3);
+    if (node.store !== store || !injection.mayInjure(node, true) || node.directory.needsWitness) return;
+    // One of two voters must be found out before voters change: lost amid that, it is not mended.
+    const isOneOfTwo = !injection.mayInjure(node);
+    const atRest = injection.chance(0.3) || isOneOfTwo;
     if (atRest) injection.restart(node, injection.pick(['power', 'process']), 300);
     spoilBlock(injection, node, earlier, atRest);
+    if (!isOneOfTwo) return;
+    store.blocks.age();
+    injection.cluster.world.count('rot in one of two voters');
   });
   return false;
 }

@@ -112,6 +112,7 @@ export class ScriptedNode {
       if (present !== undefined && !present.damaged) continue;
       if (this.used.has(id) || !mayCreateReplica(id, { node: this.id, ...this.run() })) continue;
       this.used.add(id);
+      if (present !== undefined) this.removed.push(present);
       this.replicas.set(record.partition, emptyReplica(id, record.partition));
     }
     const replica = this.replicas.get(record.partition);

@@ -41,6 +41,7 @@ import { adoptPlan, stepRebalance } from './rebalance.ts';
 import { stepRebuild } from './rebuild.ts';
 import { statusOf } from './status.ts';
 import { type Settled, StoreView } from './store-view.ts';
+import { leadsAlone } from './two-voters.ts';
 import type {
   BootstrapOptions,
   CasOutcome,
@@ -424,7 +425,11 @@ export class Controller {
       stepPlanned(this.context, state, now);
       return;
     }
-    if (!confirmWhenEstablished(this.context, state)) {
+    if (confirmWhenEstablished(this.context, state)) return;
+    if (leadsAlone(this.context, record)) {
+      state.unavailable = `one of two voters is lost; ${record.leader.node} fills a new replica`;
+      stepPlanned(this.context, state, now);
+    } else {
       state.unavailable = `waiting for ${record.leader.node} to commit in epoch ${record.epoch}`;
     }
   }

@@ -4,6 +4,7 @@
  * Owns also the end of planned changes (they are failovers that require the old leader's answer). Rebuilding is not here.
  * INVARIANT: Seals are sent only for a reservation that the store has confirmed; a leader is recorded only after a quorum
  * of each set has sealed it, and it is the one with the highest last (epoch, index) of all the answers that count.
+ * Of two voters of which one is lost, the other stands for that quorum (`two-voters.ts`).
  * Source: DESIGN.md section 5; the state diagram is in this folder's DESIGN.md.
  */
 import { type PartitionRecord, quorumSize, type Replica } from '../../common/topology.ts';
@@ -31,6 +32,7 @@ import {
   setsFor,
 } from './record-rules.ts';
 import { isAdmitted } from './runs.ts';
+import { hasLostOneOfTwo, leadsAlone } from './two-voters.ts';
 
 /** Reserves the next epoch, above the record's and every promise heard of. `voters` default to the present ones. */
 export function reserveEpoch(
@@ -68,6 +70,8 @@ export function leaderProblem(context: Context, state: PartitionState, now: numb
     return now - state.recordSince < limit ? '' : `${leader.node} does not lead after ${limit} ms`;
   }
   if (report.established) return '';
+  // Another epoch would only begin the copy to its learner anew.
+  if (leadsAlone(context, record)) return '';
   const { establishMs, establishMsMax } = context.options;
   const limit = backoff(establishMs, establishMsMax, state.failures);
   return now - state.recordSince < limit ? '' : `${leader.node} has committed nothing after ${limit} ms`;
@@ -88,7 +92,8 @@ export function failOver(context: Context, state: PartitionState, now: number, r
   if (state.plan !== null && state.plan.prepared === null && state.plan.reservationId === '')
     state.plan = null;
   const late = now - state.configurationSince >= context.options.reconfigureMs;
-  if (record.previousVoters.length > 0 && late) revert(context, state);
+  const futile = hasLostOneOfTwo(context, state.partition, record.previousVoters);
+  if (record.previousVoters.length > 0 && late && !futile) revert(context, state);
   else reserveEpoch(context, state, reason);
 }
 
@@ -168,7 +173,7 @@ export function revoke(context: Context, state: PartitionState, now: number): vo
   }
   sendSeals(context, state, now);
   const replies = countedReplies(context, state);
-  const missing = missingQuorum(record, replies);
+  const missing = missingQuorum(context, record, replies);
   if (missing !== '') {
     state.quorumAt = null;
     state.unavailable = missing;
@@ -237,13 +242,20 @@ function countedReplies(context: Context, state: PartitionState): Map<string, Se
 }
 
 /** Returns which quorum is missing, or the empty text. */
-function missingQuorum(record: PartitionRecord, replies: ReadonlyMap<string, SealReply>): string {
+function missingQuorum(
+  context: Context,
+  record: PartitionRecord,
+  replies: ReadonlyMap<string, SealReply>,
+): string {
   for (const [name, set] of [
     ['voters', record.voters],
     ['previous voters', record.previousVoters],
   ] as const) {
     const have = set.filter((replica) => replies.has(replica.id)).length;
     if (set.length === 0 || have >= quorumSize(set.length)) continue;
+    // Voters that were never led are given up instead: with a leader they would have to be kept.
+    const mustBeKept = record.led || name !== 'voters';
+    if (have === 1 && mustBeKept && hasLostOneOfTwo(context, record.partition, set)) continue;
     const silent = set.filter((replica) => !replies.has(replica.id)).map((replica) => replica.node);
     return `${have} of ${quorumSize(set.length)} ${name} answered; silent: ${silent.join(', ')}`;
   }

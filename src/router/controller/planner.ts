@@ -18,11 +18,12 @@ import {
 } from './context.ts';
 import { mayReconfigure, reserveEpoch } from './failover.ts';
 import { hasReplica, withLearners } from './record-rules.ts';
+import { strayOn } from './two-voters.ts';
 
 /** Entries by which a follower may trail and still count as a good target: a Prepare closes such a gap in a moment. */
 const LAG_SMALL = 1_000;
 
-/** One step of an established partition on its own: go on with its plan, or start a repair. */
+/** One step of a partition that is established, or led by the survivor of two voters: go on with its plan, or start a repair. */
 export function stepPlanned(context: Context, state: PartitionState, now: number): void {
   if (state.plan !== null) {
     prepare(context, state, state.plan, now);
@@ -236,6 +237,11 @@ function repair(context: Context, state: PartitionState, now: number): void {
   if (wanted === null) return;
   if (wanted.node === null) {
     giveUp(context, state, now, wanted.out!);
+    return;
+  }
+  const stray = strayOn(context, record, wanted.node);
+  if (stray !== null) {
+    writeRecord(context, state, withLearners(record, [stray]));
     return;
   }
   const learner = useful[0];

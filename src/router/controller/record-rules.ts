@@ -41,6 +41,11 @@ export function neverLed(record: PartitionRecord): boolean {
   return !record.led && record.previousVoters.length === 0;
 }
 
+/** Whether there are two voters and no previous ones: once one is lost, no epoch is established before a learner replaces it. */
+export function hasTwoVotersOnly(record: PartitionRecord): boolean {
+  return record.voters.length === 2 && record.previousVoters.length === 0;
+}
+
 /** The sets of a new epoch. */
 export interface Sets {
   readonly voters: readonly Replica[];
@@ -236,7 +241,7 @@ function sameEpochProblem(old: PartitionRecord, next: PartitionRecord): string {
     return sameButRevision(next, confirmEstablished(old)) ? '' : 'more than established changed';
   }
   if (!sameButRevision(next, withLearners(old, next.learners))) return 'more than the learners changed';
-  return old.established ? '' : 'learners change in established epochs only';
+  return old.established || hasTwoVotersOnly(old) ? '' : 'learners change in established epochs only';
 }
 
 function isOf(leader: Leader, replica: Replica): boolean {
