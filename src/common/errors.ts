@@ -44,7 +44,8 @@ export const ERROR_CODES = {
   CLOSED: 'The client is closed.',
   UNAVAILABLE: 'The other side cannot be reached.',
   SHUTTING_DOWN: 'The process is stopping; another one takes over.',
-  DAMAGED: 'Stored bytes failed their checksum; the replica is being repaired from the others.',
+  DAMAGED:
+    'Stored bytes failed their checksum; the replica is being repaired from the others, if there are any.',
   NOT_READY: 'The cluster has not been formed yet.',
   DIRECTORY_IN_USE: 'Another process holds the data directory.',
   ADDRESS_IN_USE: 'The port is taken.',

@@ -87,6 +87,7 @@ export async function openLevelStore(
     const checked = { tables: list.tables.length, ms: performance.now() - start, mended, lost };
     for (const name of listLogs(settings).values()) settings.disk.removeSync(`${settings.path}/${name}`);
     reader = new StoreReader(files, inspected, settings);
+    await reader.tables.keepAll();
     database = await openLevel(directory, { ...settings, cacheBytes: 0 });
     await reader.begin();
     return new LevelStore(database, reader, settings, checked);

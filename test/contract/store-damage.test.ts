@@ -53,6 +53,15 @@ class Bench {
     });
   }
 
+  /** A store that looks at its files only when it is synced, and the LevelDB below it. */
+  async openUnwatched() {
+    const opened = vi.spyOn(Level.prototype, 'open');
+    const store = await this.open({ followMs: NEVER_MS, checkIntervalMs: NEVER_MS });
+    const level = opened.mock.contexts[0] as { compactRange(from: Buffer, to: Buffer): Promise<void> };
+    opened.mockRestore();
+    return { store, level };
+  }
+
   /** Overwrites and deletes; the values of the first keys do not compress, and one key has many versions. */
   write(store: LevelStore, count: number, length = 200): Promise<void> {
     const batch = Array.from({ length: count }, () => {
@@ -250,10 +259,7 @@ describe('a damaged store', { timeout: 180_000 }, () => {
   it('does not take over what a compaction has made of a damaged key, also not after a crash', async () => {
     const bench = new Bench(7);
     await bench.fill();
-    const opened = vi.spyOn(Level.prototype, 'open');
-    const store = await bench.open({ followMs: NEVER_MS, checkIntervalMs: NEVER_MS });
-    const level = opened.mock.contexts[0] as { compactRange(from: Buffer, to: Buffer): Promise<void> };
-    opened.mockRestore();
+    const { store, level } = await bench.openUnwatched();
     // `key-` becomes `key)`: still in order, so that LevelDB has nothing to stumble over.
     const [path, contents] = [...bench.files(/ldb/)][2]!;
     bench.flip(2, contents.indexOf('key-') + 3);
@@ -268,6 +274,20 @@ describe('a damaged store', { timeout: 180_000 }, () => {
     expect(await bench.expectRight()).toBeGreaterThan(0);
     bench.putBack(crashed);
     expect(await bench.expectRight()).toBeGreaterThan(0);
+  });
+
+  it('does not take over what a compaction makes of a new table after that was found damaged', async () => {
+    const bench = new Bench(10);
+    await bench.fill();
+    const synced = new Map(bench.model);
+    const { store, level } = await bench.openUnwatched();
+    await bench.write(store, 100);
+    await level.compactRange(ALL.to, ALL.to);
+    bench.flip(4, [...bench.files(/ldb/)][4]![1].indexOf('key-') + 3);
+    await expect(sync(store)).rejects.toMatchObject({ code: 'EIO' });
+    await level.compactRange(ALL.from, ALL.to);
+    await close(store);
+    expect(await bench.expectRight('', synced)).toBe(0);
   });
 
   it('tells the same loss after a crash at any step of mending, until it is told to forget it', async () => {

@@ -1,8 +1,10 @@
 /** Damage of a node that has nobody to ask, as its users see it: by the SDK and on the command line. */
-import { existsSync } from 'node:fs';
+import { existsSync, readdirSync, rmSync, statSync, truncateSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/index.ts';
+import { NodeDisk } from '../../src/common/node-disk.ts';
+import { recover } from '../../src/node/wal/recovery.ts';
 import { segmentName } from '../../src/node/wal/segment.ts';
 import { runCommand } from '../support/command.ts';
 import { flipBits, makeValues } from '../support/damage.ts';
@@ -26,8 +28,9 @@ async function setUp(nodeFlags: readonly string[]) {
   await eventually('a log without its head', async (missing) => {
     await db.put('filler', 'x'.repeat(40_000));
     const isWhole = existsSync(join(node.data, 'wal', segmentName(1)));
-    return isWhole && nodeFlags.length > 0 ? missing('it is whole') : true;
+    return isWhole && nodeFlags === SHORT_LOG ? missing('it is whole') : true;
   });
+  await db.count();
   await node.kill('SIGTERM');
   await node.start();
   const flip = async () =>
@@ -119,3 +122,38 @@ it('names what an acknowledged batch has written, if it cannot be decided again'
   await expect(db.get(`{${HIT}}depends`)).rejects.toMatchObject({ code: 'DAMAGED' });
   expect(await db.get('count')).toBe(6);
 });
+
+it('keeps what was written behind a flipped bit in an old part of its log', async () => {
+  const { db, node, values, run } = await setUp([]);
+  await db.put('in the log alone', 1);
+  await node.kill('SIGKILL');
+  expect(await flipBits(join(node.data, 'wal'), '.wal', values, [HIT])).toEqual([HIT]);
+  await node.start();
+  expect(await db.getMany(values.keys())).toEqual([...values.values()]);
+  // Without the deduplication table it cannot tell that this was no duplicate.
+  expect((await run('damage', '--give-up', '--yes')).stderr).toContain('the key "in the log alone"');
+  expect(await db.get('in the log alone')).toBe(1);
+});
+
+it.each(['cut short', 'missing, and the first start is interrupted'])(
+  'does not take its log for whole if its end is %s',
+  async (how) => {
+    const { db, node, values, run } = await setUp(['--wal-segment-bytes', '65536']);
+    const { version } = await db.put('last', 'x'.repeat(5_000));
+    // A scan has the store take all that is decided.
+    await db.count();
+    await node.kill('SIGTERM');
+    const folder = join(node.data, 'wal');
+    const last = join(folder, readdirSync(folder).findLast((name) => name.endsWith('.wal'))!);
+    if (how === 'cut short') truncateSync(last, statSync(last).size - 2_500);
+    else {
+      rmSync(last);
+      recover(new NodeDisk(node.data), 'wal', () => new Uint8Array(8));
+    }
+    await node.start();
+    await expect(db.get('last')).rejects.toMatchObject({ code: 'DAMAGED' });
+    expect((await run('damage', '--give-up', '--yes')).stderr).toContain('all keys');
+    expect(await db.get(HIT)).toBe(values.get(HIT));
+    expect((await db.put('next', 1)).version).toBeGreaterThan(version);
+  },
+);

@@ -4,6 +4,7 @@
  */
 import * as fs from 'node:fs';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import { DiskError } from '../disk.ts';
 import { diskError, mapped } from '../node-disk.ts';
 
@@ -71,6 +72,11 @@ export class OpenFile {
         else resolve(into);
       });
     });
+  }
+
+  /** Makes durable what somebody else has written to it. */
+  sync(): Promise<void> {
+    return promisify(fs.fdatasync)(this.#descriptor).catch(fail);
   }
 
   /** Once, when no read is under way. Nothing was written, so an error tells nothing. */

@@ -43,6 +43,8 @@ export interface TableList {
 
 /** What CHECKED holds. */
 export interface Checked extends TableList {
+  /** A table was found damaged while the store was open: nothing that LevelDB has made since this list counts. */
+  readonly met?: { readonly file: string; readonly problem: string };
   /** Where rows were cut out, as long as the replicas may not know it. */
   readonly lost: readonly { readonly from: Uint8Array; readonly to: Uint8Array }[];
 }
@@ -62,8 +64,8 @@ const TAG = {
 } as const;
 const packr = new Packr({ useRecords: false, copyBuffers: true, moreTypes: false });
 
-/** Returns the name of a table's file, or of the link that keeps it. */
-export function tableName({ number }: TableEntry, suffix: 'ldb' | 'kept' = 'ldb'): string {
+/** Returns the name of a table's file, or of a link that keeps it: while it is read, or for a person to look at. */
+export function tableName({ number }: TableEntry, suffix: 'ldb' | 'kept' | 'damaged' = 'ldb'): string {
   return `${`${number}`.padStart(6, '0')}.${suffix}`;
 }
 

@@ -35,6 +35,8 @@ export type Open = (options: NodeOptions, hopeless: StoreDamage | null) => Promi
 
 /** Between two reopenings at least: a disk that keeps failing must not keep the cluster in failovers. */
 const APART_MS = 2_000;
+/** A compaction that cannot be done is tried again much sooner. */
+const SUSPECT_MS = 3_600_000;
 
 /** Starts a node that opens again after damage. Rejects as `open` does. */
 export async function keepOpen(options: NodeOptions, open: Open): Promise<RunningNode> {
@@ -44,15 +46,15 @@ export async function keepOpen(options: NodeOptions, open: Open): Promise<Runnin
   const stopping = new AbortController();
   let reopening: Promise<unknown> = Promise.resolve();
   let notBefore = 0;
-  /** LevelDB has failed, and no damage was found that explains it. */
-  let isUnexplained = false;
+  /** Until when it counts that LevelDB has failed, and no damage was found that explains it. */
+  let suspectUntil = 0;
   const reopen = async (damage: Error): Promise<void> => {
     await node.stop(0);
     await delay(Math.max(0, notBefore - performance.now()), null, stopping).catch(() => null);
     if (stopping.signal.aborted) return;
     const ofLevel = damage instanceof StoreDamage && damage.file === '' ? damage : null;
-    node = await open(again, isUnexplained ? ofLevel : null);
-    isUnexplained = ofLevel !== null && !node.hasMended;
+    node = await open(again, performance.now() < suspectUntil ? ofLevel : null);
+    suspectUntil = ofLevel !== null && !node.hasMended ? performance.now() + SUSPECT_MS : 0;
     notBefore = performance.now() + APART_MS;
   };
   const failed = new Promise<Error>((fail) => {

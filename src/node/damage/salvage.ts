@@ -34,9 +34,21 @@ export interface Remains extends RecoveredReplica {
   readonly limits: SessionLimits;
 }
 
-/** Tells whether the log has every entry that there ever was. */
-export function hasWholeLog({ meta, firstIndex, lastIndex, endIndex }: Remains): boolean {
-  return meta.baseIndex === 0 && firstIndex <= 1 && lastIndex === endIndex;
+/** Returns how far the store says that it has applied a replica's log; 0 if it does not. */
+export function storedIndex(store: LevelStore, { partition, meta }: RecoveredReplica): number {
+  const bytes = store.getSync(layout.storeKey(partition, meta.generation, layout.TABLE_META, NO_BYTES));
+  return (bytes && unlessBad(() => layout.decodeApplied(layout.openRow(NO_BYTES, bytes)).index)) ?? 0;
+}
+
+/** Tells whether the log has every entry that there ever was. One whose end is cut off looks whole, but to the store. */
+export function hasWholeLog(remains: Remains): boolean {
+  const { meta, firstIndex, lastIndex, endIndex, store } = remains;
+  return (
+    meta.baseIndex === 0 &&
+    firstIndex <= 1 &&
+    lastIndex === endIndex &&
+    storedIndex(store, remains) <= lastIndex
+  );
 }
 
 /** Makes all rows anew under an unused generation. Resolves with the meta that switches to them, once the store is synced. */
@@ -102,8 +114,9 @@ class Salvage {
       this.#sealed(layout.TABLE_SESSIONS, sessions.encode(index)),
     ]);
     const lost = this.#doubts.ranges();
+    const { broken: _, ...promise } = meta;
     return {
-      ...meta,
+      ...promise,
       ...{
         promiseEpoch: Math.max(meta.promiseEpoch, epoch),
         baseIndex: index,

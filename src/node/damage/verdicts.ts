@@ -14,7 +14,7 @@ import type { LevelStore } from '../level-store.ts';
 import { overlap, type RowRange } from '../store.ts';
 import type { RecoveredReplica, ReplicaMeta, WalAppend } from '../wal/types.ts';
 import type { OpenedWal } from '../wal/wal.ts';
-import { hasWholeLog, rebuild, salvage } from './salvage.ts';
+import { hasWholeLog, rebuild, salvage, storedIndex } from './salvage.ts';
 
 /** What may become of a replica, as people are told. */
 export const FATES = {
@@ -96,7 +96,18 @@ async function salvaged(
     const meta = await rebuild(remains, spareGeneration(options));
     return { replica, fate: 'rebuilt', records: [{ type: 'meta', partition, meta }] };
   }
-  const meta = await salvage(remains);
+  // Where the store has all that lies before a break of the log, the entries behind it are what it needs.
+  const rest = opened.rests.get(partition);
+  const behind =
+    rest !== undefined && storedIndex(store, replica) >= replica.lastIndex
+      ? {
+          firstIndex: rest.firstIndex,
+          lastIndex: rest.lastIndex,
+          epochs: rest.epochs,
+          entries: (from: number) => opened.restEntries(partition, from),
+        }
+      : {};
+  const meta = await salvage({ ...remains, ...behind });
   // Only a log that begins anew ends its damage.
   const drop: WalAppend[] = opened.replicas.includes(replica) ? [{ type: 'drop', partition }] : [];
   return {

@@ -6,10 +6,11 @@
  *   u32 LE CRC32C of the rest | msgpack Topology
  */
 import { Packr } from 'msgpackr';
-import { asBuffer } from '../../common/bytes.ts';
+import { asBuffer, NO_BYTES } from '../../common/bytes.ts';
 import { crc32c } from '../../common/crc32c.ts';
 import { type Disk, DiskError } from '../../common/disk.ts';
 import type { Topology } from '../../common/topology.ts';
+import { readIfThere } from '../wal/recovery.ts';
 
 /** Its name in the directory. */
 export const TOPOLOGY_NAME = 'TOPOLOGY';
@@ -20,8 +21,7 @@ const packr = new Packr({ useRecords: false, copyBuffers: true, moreTypes: false
 
 /** Reads the file; null when there is none that can be trusted. */
 export function readTopology(disk: Disk): Topology | null {
-  if (!disk.existsSync(TOPOLOGY_NAME)) return null;
-  const bytes = asBuffer(disk.readSync(TOPOLOGY_NAME));
+  const bytes = asBuffer(readIfThere(disk, TOPOLOGY_NAME) ?? NO_BYTES);
   if (bytes.byteLength <= 4 || crc32c(bytes.subarray(4)) !== bytes.readUInt32LE(0)) return null;
   return packr.unpack(bytes.subarray(4)) as Topology;
 }

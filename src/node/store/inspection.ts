@@ -131,9 +131,15 @@ class Inspection {
     await this.#check(list.tables);
     if (own === null || own.manifest !== list.manifest) return list;
     const compacted = own.tables.filter(({ number }) => !listed.has(number));
-    if (!compacted.every((table) => this.#names.has(tableName(table)))) return list;
+    const { met } = own;
+    if (met === undefined && !compacted.every((table) => this.#names.has(tableName(table)))) return list;
     await this.#check(compacted);
-    return this.#damaged.size > 0 ? own : list;
+    if (met !== undefined && this.#damaged.size + this.#mended.length === 0)
+      this.#note(
+        new StoreDamage(met.file, met.problem),
+        'went back to the tables that were checked before, which are whole',
+      );
+    return met !== undefined || this.#damaged.size > 0 ? own : list;
   }
 
   async #check(tables: readonly TableEntry[]): Promise<void> {
@@ -171,6 +177,8 @@ class Inspection {
       (a, b) => Math.max(a, b),
       Math.max(old.log, old.manifest),
     );
+    if (this.#damaged.size > 0)
+      await this.#files.remove([...this.#names].filter((name) => name.endsWith('.damaged')));
     const tables: TableEntry[] = [];
     let isLevel0Renumbered = false;
     for (const table of old.tables.toSorted((a, b) => a.number - b.number)) {
@@ -201,6 +209,7 @@ class Inspection {
         lost.length === 0 ? 'written anew with all its rows' : 'written anew without the bad blocks';
       this.#note(damage, table === null ? 'dropped' : written, lost);
     }
+    if (lost.length > 0) await this.#files.link(tableName(old), tableName(old, 'damaged'));
     if (table === null) return null;
     const entry = { ...table.entry, number };
     await this.#files.replace(tableName(entry), table.bytes);

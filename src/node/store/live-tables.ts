@@ -8,6 +8,7 @@ import { crc32c } from '../../common/crc32c.ts';
 import { type OpenFile, StoreDamage, type StoreFiles } from '../../common/tables/files.ts';
 import {
   CHECKED_NAME,
+  type Checked,
   CURRENT_NAME,
   decodeCurrent,
   emptyList,
@@ -36,6 +37,8 @@ export class LiveTables {
   /** What the MANIFEST says as far as it was read, and the checksum of those bytes. */
   #newest: TableList = emptyList(0);
   #manifestCrc = 0;
+  #met: Pick<Checked, 'met'> = {};
+  #damage: StoreDamage | null = null;
   /** The bytes of CHECKED. */
   #saved: Buffer = Buffer.alloc(0);
   /** Ends with the steps so far: one at a time. */
@@ -51,9 +54,13 @@ export class LiveTables {
     this.set = new TableSet(list, new Map(list.tables.map((entry) => [entry.number, open(entry)])));
   }
 
+  /** Before it, too. */
+  keepAll(): Promise<void> {
+    return this.#keep(this.set.list.tables);
+  }
+
   /** Once LevelDB is open: it has begun another MANIFEST. */
   async begin(): Promise<void> {
-    await this.#keep(this.set.list.tables);
     const number = decodeCurrent(await this.#files.read(CURRENT_NAME));
     this.#manifest = this.#files.open(manifestName(number));
     this.#newest = emptyList(number);
@@ -62,7 +69,20 @@ export class LiveTables {
 
   /** Takes over what the MANIFEST says by now, durably. */
   follow(): Promise<void> {
-    return this.#step(() => this.#follow());
+    return this.#step(async () => {
+      if (this.#damage !== null) throw this.#damage;
+      await this.#follow().catch((error: unknown) => {
+        // Also for calls that wait already: the next look might find only what was made of it.
+        if (error instanceof StoreDamage) this.#damage = error;
+        throw error;
+      });
+    });
+  }
+
+  /** Notes a damaged table, durably: a compaction may remove it before the next opening sees it. */
+  distrust({ file, problem }: StoreDamage): Promise<void> {
+    this.#met = { met: { file, problem } };
+    return this.#step(() => this.#save(this.set.list, this.lost));
   }
 
   /** The replicas know of `lost`, durably. */
@@ -153,6 +173,8 @@ export class LiveTables {
     const gone = old.list.tables.filter(({ number }) => !next.byNumber.has(number));
     try {
       for (const { number } of gone) await old.byNumber.get(number)!.check();
+      // Or a power cut could leave it the older list, which looks like damage.
+      await this.#manifest!.sync();
       await this.#save(next.list, this.lost);
     } catch (error) {
       next.release();
@@ -164,7 +186,7 @@ export class LiveTables {
   }
 
   async #save(list: TableList, lost: readonly RowRange[]): Promise<void> {
-    const bytes = encodeChecked({ ...list, lost });
+    const bytes = encodeChecked({ ...list, lost, ...this.#met });
     await this.#files.replace(CHECKED_NAME, bytes);
     this.#saved = bytes;
     this.lost = lost;

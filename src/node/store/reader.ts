@@ -83,6 +83,8 @@ export class StoreReader {
   fail(error: unknown): never {
     if (error instanceof StoreDamage && this.#damage === null && !this.#closed.signal.aborted) {
       this.#damage = error;
+      // Without room for the note, the next opening goes by the second names of the tables.
+      if (error.file.endsWith('.ldb')) this.tables.distrust(error).catch(() => {});
       this.#options.onDamage?.(error);
     }
     throw error;

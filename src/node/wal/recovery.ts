@@ -41,7 +41,7 @@ export interface SegmentState extends ListedSegment {
 }
 
 /** A recovered WAL directory. */
-export interface Recovered extends Pick<Replay, 'broken' | 'ends'> {
+export interface Recovered extends Pick<Replay, 'broken' | 'ends' | 'rests'> {
   readonly salt: Uint8Array;
   /** The last one is new, ends at `bytes` and takes the next records. */
   readonly segments: SegmentState[];
@@ -66,7 +66,8 @@ interface Loaded {
   readonly bytes: Uint8Array | null;
 }
 
-function readIfThere(disk: Disk, path: string): Uint8Array | null {
+/** Reads a file; null where it is missing, or the disk cannot read it. */
+export function readIfThere(disk: Disk, path: string): Uint8Array | null {
   try {
     return disk.readSync(path);
   } catch (error) {
@@ -173,6 +174,7 @@ function concludeTail(replay: Replay, nameless: readonly number[], tail: Tail): 
   for (const { log, damage } of replay.tracks.values()) {
     if (damage === null || log.meta === null || log.meta.damaged) continue;
     log.meta = { ...log.meta, damaged: true };
+    if (log.meta.voters.length === 1) log.meta = { ...log.meta, broken: true };
     const payload = encodeMeta(log.meta);
     const epoch = log.epochAt(log.lastIndex);
     replay.lastLsn++;
@@ -275,6 +277,7 @@ export function recover(
     damage,
     broken: replay.broken,
     ends: replay.ends,
+    rests: replay.rests,
     lastLsn: replay.lastLsn,
     problems: replay.problems,
   };

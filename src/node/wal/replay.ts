@@ -62,8 +62,10 @@ export class Replay {
   readonly problems: string[] = [];
   /** After `finish`: the partitions of which records cannot be read, with the reason; not those that are only marked damaged. */
   readonly broken = new Map<number, string>();
-  /** After `finish`: the last index that each log really had, where that is known; of a broken one, by a mark behind all its records. */
+  /** After `finish`: the last index that each log really had, where that is known. */
   readonly ends = new Map<number, number>();
+  /** Of broken logs: the entries behind the last break. They are no log to vote with; an only replica is salvaged with them. */
+  readonly rests = new Map<number, PartitionLog>();
   lastLsn: number;
   readonly #firstLsn: number;
   readonly #provenLsn: number;
@@ -121,6 +123,9 @@ export class Replay {
       if (track.gapsCleared < this.#gaps.length) this.#damage(track, this.#gapReason(track));
       if (track.damage === null) this.ends.set(partition, track.log.lastIndex);
       else this.broken.set(partition, track.damage);
+      // A recovery that has found it broken has gone on from where it could be read.
+      const { meta } = track.log;
+      if (meta?.damaged && (meta.broken || meta.voters.length !== 1)) this.ends.delete(partition);
       if (track.log.meta?.damaged) track.damage ??= 'found damaged by an earlier recovery';
       if (track.log.meta !== null) continue;
       this.problems.push(
@@ -134,7 +139,6 @@ export class Replay {
 
   /** Declares every partition damaged. */
   damageAll(reason: string): void {
-    this.ends.clear();
     for (const track of this.tracks.values()) this.#damage(track, reason);
   }
 
@@ -167,6 +171,7 @@ export class Replay {
   #damage(track: Track, reason: string): void {
     if (track.damage === null) this.problems.push(`partition ${track.log.partition} is damaged: ${reason}`);
     track.damage ??= reason;
+    this.#forgetRest(track);
     track.gapsCleared = this.#gaps.length;
   }
 
@@ -176,7 +181,6 @@ export class Replay {
    */
   #follow(header: RecordHeader): Track {
     const { partition, previousLsn, lsn } = header;
-    this.ends.delete(partition);
     let track = this.tracks.get(partition);
     if (track === undefined) {
       track = this.#newTrack(partition);
@@ -233,13 +237,27 @@ export class Replay {
 
   #entry(track: Track, header: RecordHeader, segment: number, offset: number): void {
     const { log } = track;
-    if (track.damage !== null) return;
+    if (track.damage !== null) return this.#restEntry(header, segment, offset);
     if (header.index !== log.lastIndex + 1 || header.epoch < log.epochAt(log.lastIndex)) {
       this.#damage(track, `entry ${header.index} of epoch ${header.epoch} cannot follow ${log.lastIndex}`);
       return;
     }
     log.extend(header.index, header.epoch);
     log.store(segment, offset);
+  }
+
+  #restEntry({ partition, index, epoch }: RecordHeader, segment: number, offset: number): void {
+    const rest = this.rests.get(partition) ?? new PartitionLog(partition);
+    if (index !== rest.lastIndex + 1 || epoch < rest.epochAt(rest.lastIndex)) rest.reset(index - 1, 0);
+    rest.extend(index, epoch);
+    rest.store(segment, offset);
+    this.rests.set(partition, rest);
+    this.ends.set(partition, index);
+  }
+
+  #forgetRest({ log }: Track): void {
+    this.rests.delete(log.partition);
+    this.ends.delete(log.partition);
   }
 
   #copy(track: Track, piece: Piece & { kind: 'record' }, segment: number, offset: number): void {
@@ -264,6 +282,7 @@ export class Replay {
     if (track.damage === null && header.index > track.log.lastIndex) {
       this.#damage(track, `the log ends at ${track.log.lastIndex}, below a truncation to ${header.index}`);
     }
+    this.#forgetRest(track);
     track.log.truncate(header.index, header.epoch);
   }
 
@@ -277,6 +296,7 @@ export class Replay {
     log.metaSegment = segment;
     if (followed === null) {
       log.reset(meta.baseIndex, meta.baseEpoch);
+      this.#forgetRest(track);
       track.damage = null;
       track.gapsCleared = this.#gaps.length;
     } else if (track.unplaced) log.reset(header.index, header.epoch);
@@ -301,8 +321,7 @@ export class Replay {
       } else if (track.damage === null && log.lastIndex !== line.lastIndex) {
         this.#damage(track, `the log ends at ${log.lastIndex}, a mark says ${line.lastIndex}`);
       }
-      // The marks of a recovery that has found it broken tell only how far it could be read.
-      if (log.meta?.damaged !== true) this.ends.set(line.partition, line.lastIndex);
+      this.ends.set(line.partition, line.lastIndex);
       log.lastLsn = line.lastLsn;
       track.gapsCleared = this.#gaps.length;
     }

@@ -26,7 +26,9 @@ export interface ReplicaMeta {
   readonly ledEpoch?: number;
   /** Found damaged: answers nothing, waits to be replaced. */
   readonly damaged: boolean;
-  /** Of a partition's only replica, after damage: what it does not know as of its base; absent: nothing. */
+  /** Of a partition's only replica: records of its log could not be read, so where that ends now says nothing. */
+  readonly broken?: true;
+  /** The same, after damage: what it does not know as of its base; absent: nothing. */
   readonly lost?: readonly LostKeys[];
   /** The same: the log time up to which it may have forgotten which requests have taken effect. */
   readonly forgotAt?: number;

@@ -50,7 +50,7 @@ export interface OpenWal {
 }
 
 /** An open WAL and what its recovery found. */
-export interface OpenedWal extends Pick<Recovered, 'broken' | 'ends'> {
+export interface OpenedWal extends Pick<Recovered, 'broken' | 'ends' | 'rests'> {
   readonly wal: Wal;
   readonly replicas: readonly RecoveredReplica[];
   /** lsn of the last recovered record: the next append gets this plus 1. */
@@ -60,6 +60,8 @@ export interface OpenedWal extends Pick<Recovered, 'broken' | 'ends'> {
    * start-up only, before anything is appended. Throws DiskError EIO at an entry that is damaged.
    */
   readonly entries: (partition: number, from: number) => Iterable<WalEntry>;
+  /** The same of `rests`. */
+  readonly restEntries: OpenedWal['entries'];
   /** What was wrong with the files, in words, for the operator's log; empty after a clean stop. */
   readonly problems: readonly string[];
 }
@@ -131,6 +133,8 @@ export function openWal(open: OpenWal): OpenedWal {
   const options = { ...WAL_DEFAULTS, ...open.options };
   const wal = new WalWriter(disk, directory, recovered, schedule, listener, options);
   const entries = entryReader(open, recovered);
-  const { lastLsn, problems, broken, ends } = recovered;
-  return { wal, replicas, lastLsn, entries, problems, broken, ends };
+  const { lastLsn, problems, broken, ends, rests } = recovered;
+  const restEntries: OpenedWal['entries'] = (partition, from) =>
+    entryReader(open, { ...recovered, logs: rests })(partition, from);
+  return { wal, replicas, lastLsn, entries, problems, broken, ends, rests, restEntries };
 }
