@@ -156,7 +156,13 @@ function checkRetried() {
 
 /** Metrics named in full, and those in the tables of ARCHITECTURE.md, are registered somewhere. */
 function checkMetrics(file, text) {
-  const sources = ['src/node/shell/node-metrics.ts', 'src/router/router-metrics.ts'].map(read).join('\n');
+  const sources = [
+    'src/node/shell/node-metrics.ts',
+    'src/node/damage/findings.ts',
+    'src/router/router-metrics.ts',
+  ]
+    .map(read)
+    .join('\n');
   const known = (name) => sources.includes(`'${name}'`) || sources.includes(`'ringkeep_node_${name}'`);
   for (const [index, line] of text.split('\n').entries()) {
     for (const [, name] of line.matchAll(/ringkeep_(?:node|router)_([a-z\d_]+[a-z])/g)) {

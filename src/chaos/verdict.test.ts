@@ -112,6 +112,14 @@ describe('a verdict', () => {
     expect(resultOf(ruleOn({ ...EVERYTHING, ...without } as Evidence), guarantee)).toBe('not exercised');
   });
 
+  it('counts the flipped bits in keys that were found among the damages', () => {
+    const keys = [true, true, false].map((damaged) => fault('damage', 'disk', { destroys: true, damaged }));
+    const rulings = ruleOn({ ...EVERYTHING, faults: [...EVERYTHING.faults, ...keys] });
+    expect(rulings.find(({ guarantee }) => guarantee === 'G8')?.reason).toContain(
+      '3 damages were found, 2 of them flipped bits in keys',
+    );
+  });
+
   it('claims nothing that only logs tell where nobody can read them', () => {
     const evidence = { ...EVERYTHING, earlyCounted: null };
     const rulings = ruleOn(evidence);

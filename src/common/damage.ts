@@ -46,3 +46,9 @@ export interface DamageReport {
   /** Paths of stores that were set aside, and are still there. */
   readonly setAside: readonly string[];
 }
+
+/**
+ * Told to controllers as the end of a WAL, by a node whose replicas have no others: it knows that the end is lost, and refuses all their keys.
+ * Under another incarnation, as an old copy gets, their partitions would have no replica at all.
+ */
+export const LOG_END_LOST = Number.MAX_SAFE_INTEGER;

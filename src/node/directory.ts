@@ -31,6 +31,17 @@ export function randomId(): string {
   return randomBytes(8).toString('hex');
 }
 
+function withoutEnds(opened: OpenedWal): OpenedWal {
+  const damage = 'it ends before what the router has heard of';
+  const replicas = opened.replicas.map((replica) => ({ ...replica, damage }));
+  return {
+    ...opened,
+    replicas,
+    ends: new Map(),
+    broken: new Map(replicas.map(({ partition }) => [partition, damage])),
+  };
+}
+
 /** See the head of this file. */
 export class NodeDirectory {
   disk!: NodeDisk;
@@ -104,10 +115,11 @@ export class NodeDirectory {
   async recover(options: NodeCoreOptions, listener: WalListener): Promise<void> {
     const { store, topology } = this;
     let isMending = false;
-    const opened = this.#openWal({
+    const found = this.#openWal({
       ...listener,
       durable: (lsn) => void (isMending || listener.durable(lsn)),
     });
+    const opened = this.format.isLogEndLost ? withoutEnds(found) : found;
     for (const problem of opened.problems) this.#log.warn('wal_problem', { problem });
     const lost = [...store.checked.lost, ...this.mended.flatMap((mended) => mended.lost)];
     const verdicts = await judge({ options, store, lost, opened, topology });

@@ -14,6 +14,7 @@
  * Does not lock the directory: take `lockDirectory` before.
  */
 import { crc32c } from '../common/crc32c.ts';
+import { LOG_END_LOST } from '../common/damage.ts';
 import { type Disk, DiskError } from '../common/disk.ts';
 import { assert, RingkeepError } from '../common/errors.ts';
 import { LOCK_NAME } from '../common/node-disk.ts';
@@ -73,6 +74,10 @@ export interface Format {
    * it have added proves nothing: a copy of the directory would have added the same.
    */
   toldLogEnd(durableLsn: number): number;
+  /** A controller has heard of more than the WAL has; until a start is admitted. */
+  readonly isLogEndLost: boolean;
+  /** Notes that, durably. */
+  loseLogEnd(): void;
   /** Gives the directory another incarnation, durably; the next start goes by it. */
   renew(incarnation: string): void;
 }
@@ -252,6 +257,10 @@ export function openFormat(
     toldLogEnd(durableLsn: number): number {
       return fields.logEnd ?? durableLsn;
     },
+    get isLogEndLost() {
+      return fields.logEnd === LOG_END_LOST;
+    },
+    loseLogEnd: () => save({ ...fields, logEnd: LOG_END_LOST }),
     renew(wanted: string): void {
       assert(wanted !== fields.incarnation, 'a renewed directory has another incarnation');
       const { logEnd: _, ...rest } = fields;

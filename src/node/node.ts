@@ -375,6 +375,11 @@ class NodeShell {
    */
   private rolledBack(error: RingkeepError): void {
     try {
+      if (this.desk.hasNobodyToAsk() && !this.format.isLogEndLost) {
+        // Unless it is only the end of the log that is gone: if it is refused again, it is not.
+        this.format.loseLogEnd();
+        return this.metDamage(error);
+      }
       this.format.renew(randomId());
     } catch (cause) {
       // It will be found out again at the next start.

@@ -109,7 +109,7 @@ it('names what an acknowledged batch has written, if it cannot be decided again'
     '--router',
     router,
   ]);
-  onTestFinished(() => plain.kill('SIGKILL'));
+  onTestFinished(async () => void (await plain.kill('SIGKILL')));
   await plain.start();
   await db.batch([
     { type: 'check', key: HIT, ifExists: true },

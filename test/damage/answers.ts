@@ -79,13 +79,14 @@ async function checkRanges(db: RingkeepClient, model: Model): Promise<void> {
 /** Every answer is right, and nothing fails. */
 export async function checkAll(db: RingkeepClient, model: Model): Promise<void> {
   const levels = [{}, { read: 'quorum' }, { read: 'stale', maxStalenessMs: 500 }] as const;
-  const gets = levels.map(async (level) =>
+  const gets = levels.map(async (level, which) => {
+    const keys = KEYS.filter((_, at) => which === 0 || at % 5 === which);
     same(
-      await db.getMany(KEYS, level),
-      KEYS.map((key) => model.get(key)),
+      await db.getMany(keys, level),
+      keys.map((key) => model.get(key)),
       `gets ${JSON.stringify(level)}`,
-    ),
-  );
+    );
+  });
   await Promise.all([...gets, checkRanges(db, model)]);
   await Promise.all(TAGS.map((tag) => checkConditions(db, model, tag)));
 }

@@ -9,16 +9,17 @@
  *   index    a restart for each block of rows: a key at or above its last one; its handle (varint offset, varint bytes)
  *   footer   handles of the list of filters and of the index, zeroes up to 40 bytes | u64 magic
  */
+
+import { uncompressSync } from 'snappy';
 import { crc32c } from '../crc32c.ts';
-import { unsnap } from './snappy.ts';
 
 export const TRAILER_BYTES = 5;
 export const FOOTER_BYTES = 48;
 export const TAG_BYTES = 8;
 const MAGIC = 0xdb4775248b80fb57n;
 const RAW = 0;
-/** Holds a fleeting block until the next one is unpacked. */
-const FLEETING = Buffer.allocUnsafeSlow(64 * 1024);
+/** Buffers of the library's own take twice as long to make and to free. */
+const UNPACKING = { copyOutputData: true };
 
 /** Where a block is stored; `bytes` with its trailer. */
 export interface Handle {
@@ -111,12 +112,7 @@ export function checksumOf(stored: Buffer): number | null {
 /** Returns the contents of a stored block that matches its checksum, in memory of their own unless they are `fleeting`. */
 export function unpack(stored: Buffer, fleeting = false): Buffer {
   const contents = stored.subarray(0, -TRAILER_BYTES);
-  if (stored[contents.length] !== RAW) {
-    const numbers = new Varints(contents);
-    const bytes = numbers.next();
-    const fits = fleeting && bytes <= FLEETING.length;
-    return unsnap(contents, numbers.at, fits ? FLEETING.subarray(0, bytes) : Buffer.allocUnsafeSlow(bytes));
-  }
+  if (stored[contents.length] !== RAW) return uncompressSync(contents, UNPACKING) as Buffer;
   if (fleeting) return contents;
   const copy = Buffer.allocUnsafeSlow(contents.length);
   copy.set(contents);

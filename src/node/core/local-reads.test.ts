@@ -77,3 +77,12 @@ describe('a session read at a follower', () => {
     expect(reads.at(-1)!()).toBe('UNAVAILABLE');
   });
 });
+
+it('tells a new session nothing from a replica that is being filled', () => {
+  const { replica } = bench.node('c');
+  expect(soon(read(0, [], 'c'))).toBe('value');
+  replica.record = { ...replica.record!, learners: [{ id: replica.meta.replica, node: 'c' }] };
+  const told = read(0, [], 'c');
+  bench.advance(1_000);
+  expect(told()).toBe('UNAVAILABLE');
+});

@@ -117,6 +117,8 @@ export class LocalReads {
     }
     read.early = waits;
     if (waits.length > 0 || sessionIndex > machine.decidedIndex) return false;
+    // A session that has seen nothing would take an empty replica's word for it: one that is filled in the place of a damaged one.
+    if (sessionIndex === 0 && this.replica.isLearner) return false;
     this.replica.gets.add(read.handle, read.key, 0, true);
     return true;
   }

@@ -57,6 +57,13 @@ export class DamageDesk {
     return alone;
   }
 
+  /** Whether it has replicas, and each is its partition's only one. */
+  hasNobodyToAsk(): boolean {
+    const { core } = this.#engine;
+    const all = [...core.replicas.byPartition.values()];
+    return all.length > 0 && all.every(({ meta, partition }) => isAlone(meta, core.recordOf(partition)));
+  }
+
   /** Ends the refusal of lost keys in these partitions. Resolves with the number of ranges, once that is durable. */
   async giveUp(partitions: readonly number[]): Promise<number> {
     const replicas = [...this.#engine.core.replicas.byPartition.values()].filter(({ partition }) =>

@@ -79,7 +79,7 @@ export class BlockCache {
   readonly #takesEvery: number;
   #offered = 0;
 
-  /** Once it is full it takes one of every so many blocks: those that are read often get in, the others need no memory. */
+  /** Once it is full it takes one of every so many blocks: those that are read often get in, the others die young, which is cheap. */
   constructor(bytesMax: number, takesEvery = 1) {
     this.#takesEvery = takesEvery;
     this.#bytesMax = bytesMax;

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { ScriptedCluster } from '../../../test/support/scripted-cluster.ts';
+import { LOG_END_LOST } from '../../common/damage.ts';
 import type { Controller } from './controller.ts';
 import type { Effects } from './types.ts';
 
@@ -48,6 +49,14 @@ describe('a node that attaches', () => {
     const goesOn = attach(incarnation, [run, 'r2', 'r3'], 20);
     expect(goesOn.rejections).toEqual([]);
     expect(writtenRuns(goesOn)).toEqual(['r3']);
+  });
+
+  it('is refused without the end of its log where it votes with others', () => {
+    const { controller, attach } = begin();
+    const { incarnation, run } = storedNode(controller);
+    expect(attach(incarnation, [run, 'r2'], LOG_END_LOST).rejections).toMatchObject([
+      { node: 'n2', code: 'ROLLED_BACK' },
+    ]);
   });
 
   it('is refused with an old copy also while its record is being written', () => {

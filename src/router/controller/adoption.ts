@@ -3,13 +3,14 @@
  * Resets what is remembered about an attempt when its epoch is over; keeps the stored node records true.
  * INVARIANT: only what the store has confirmed becomes a partition's record; what it once held is kept as hearsay.
  */
+import { LOG_END_LOST } from '../../common/damage.ts';
 import type { Membership, NodeRecord, PartitionRecord } from '../../common/topology.ts';
 import { type Context, countLeader, emit, type PartitionState } from './context.ts';
 import { contradicts, hearPromise } from './failover.ts';
-import type { NodeState } from './nodes.ts';
+import type { NodeState, NodeState } from './nodes.ts';
 import { finishPlan } from './planner.ts';
-import { sameLeader, sameRecord } from './record-rules.ts';
-import { formerRuns, isOvertaken, rollbackProblem } from './runs.ts';
+import { sameLeader, sameRecord, sealedReplicas } from './record-rules.ts';
+import { formerRuns, isAdmitted, isOvertaken, rollbackProblem } from './runs.ts';
 
 /** Collects promises, and records that the node was once pushed and that say more than ours. */
 export function hearNode(context: Context, node: NodeState): void {
@@ -141,12 +142,20 @@ export function refuseRun(context: Context, now: number, id: string): void {
     context.nodes.refuse(now, id);
     return;
   }
-  const problem = rollbackProblem(stored, node) || node.regressed;
+  const problem = rollbackProblem(stored, node) || node.regressed || lostEndProblem(context, node);
   if (problem === '') return;
   const message = `the data directory of ${id} is an old copy: ${problem}`;
   context.rejections.push({ node: id, code: 'ROLLED_BACK', message });
   emit(context, 'error', 'node_rolled_back', { node: id, incarnation: node.incarnation, reason: problem });
   context.nodes.refuse(now, id);
+}
+
+/** A node may go on without the end of its log only where nobody else counts on what it has promised. */
+function lostEndProblem({ partitions, store }: Context, node: NodeState): string {
+  if (node.register.durableLsn !== LOG_END_LOST || isAdmitted(store.node(node.id), node)) return '';
+  const sets = [...partitions.values()].map(({ record }) => (record === null ? [] : sealedReplicas(record)));
+  const isShared = sets.some((set) => set.length > 1 && set.some((replica) => replica.node === node.id));
+  return isShared ? 'the end of its WAL is lost, and it votes with others' : '';
 }
 
 function deathOf(verdict: { reason: string }): { alive: boolean; reason: string } {

@@ -4,6 +4,7 @@
  * INVARIANT: a replica counts as lost only by its node's own word (reported damaged or removed, or missing from the full
  * list of a process run that may not create it any more), never by silence.
  */
+import { LOG_END_LOST } from '../../common/damage.ts';
 import type { Random } from '../../common/random.ts';
 import { makeReplicaId, mayCreateReplica } from '../../common/replica-id.ts';
 import type { Leader, NodeRecord, Replica, Topology } from '../../common/topology.ts';
@@ -144,7 +145,7 @@ export class NodeRegistry {
     const { incarnation, run } = this.nodes.get(id)!;
     const heard = this.heard.get(id);
     const most = heard?.incarnation === incarnation ? Math.max(heard.durableLsn, durableLsn) : durableLsn;
-    this.heard.set(id, { incarnation, run, durableLsn: most });
+    this.heard.set(id, { incarnation, run, durableLsn: durableLsn === LOG_END_LOST ? 0 : most });
   }
 
   /** Forgets a node's stream: its run may not take part. */
