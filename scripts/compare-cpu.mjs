@@ -1,5 +1,5 @@
 /**
- * Processor time of the nodes per put, get and scanned row, of this checkout beside another one; both built. Pairs of runs in turns,
+ * Processor time of the nodes per put, get and scanned row, of this checkout beside another one; both built. Both runs of a pair at once, so that they share the noise;
  * each on a cluster of its own that is restarted before it is read, so that rows come from tables. Linux.
  *
  *   node scripts/compare-cpu.mjs OTHER_CHECKOUT [PAIRS=5] [KEYS=300000] [NODES=3]
@@ -16,7 +16,7 @@ import { connect } from '../dist/client/index.js';
 const [other, ...numbers] = process.argv.slice(2);
 const [pairs = 5, keys = 300_000, nodeCount = 3] = numbers.map(Number);
 const GETS = 200_000;
-const SCANS = 2;
+const SCANS = 1;
 const IN_FLIGHT = 256;
 const TICK_US = 10_000;
 const noise = randomBytes(1 << 20).toString('base64');
@@ -25,6 +25,18 @@ const keyOf = (at) => `user${Math.imul(at, 0x9e3779b1) >>> 0}`;
 function cpuUs({ pid }) {
   const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1].split(' ');
   return (Number(fields[11]) + Number(fields[12])) * TICK_US;
+}
+
+let waiting = null;
+
+/** Resolves when the other run of the pair is as far. */
+async function together() {
+  if (waiting === null)
+    await new Promise((resolve) => {
+      waiting = resolve;
+    });
+  else waiting();
+  waiting = null;
 }
 
 /** Runs `work` with a client, and a function that tells what something costs the nodes per operation, µs. */
@@ -38,6 +50,7 @@ async function withCluster(checkout, data, work) {
   const used = () => nodes.reduce((sum, node) => sum + cpuUs(node), 0);
   try {
     return await work(db, async (count, inFlight, operation) => {
+      await together();
       const before = used();
       let next = 0;
       const lane = async () => {
@@ -76,13 +89,12 @@ async function measure(checkout) {
 }
 
 if (other === undefined) throw new Error('name the other checkout');
-const sides = Object.entries({ here: join(import.meta.dirname, '..'), other });
-const runs = { here: [], other: [] };
-for (let pair = 0; pair < pairs; pair++)
-  for (const [side, checkout] of sides.reverse()) runs[side].push(await measure(checkout));
+const runs = [];
+while (runs.length < pairs)
+  runs.push(await Promise.all([join(import.meta.dirname, '..'), other].map(measure)));
 const median = (values) => values.toSorted((a, b) => a - b)[values.length >> 1].toFixed(2);
 for (const name of ['put', 'get', 'scan']) {
-  const [here, there] = [runs.here, runs.other].map((side) => side.map((run) => run[name]));
+  const [here, there] = [0, 1].map((side) => runs.map((pair) => pair[side][name]));
   const ratios = here.map((us, at) => us / there[at]);
   const all = ratios.map((ratio) => ratio.toFixed(2)).join(' ');
   console.log(

@@ -5,6 +5,7 @@
  * INVARIANT: the tables that CHECKED names keep their bytes, by a second name, until it names others.
  */
 import { crc32c } from '../../common/crc32c.ts';
+import { DiskError } from '../../common/disk.ts';
 import { type OpenFile, StoreDamage, type StoreFiles } from '../../common/tables/files.ts';
 import {
   CHECKED_NAME,
@@ -38,7 +39,7 @@ export class LiveTables {
   #newest: TableList = emptyList(0);
   #manifestCrc = 0;
   #met: Pick<Checked, 'met'> = {};
-  #damage: StoreDamage | null = null;
+  #failure: DiskError | null = null;
   /** The bytes of CHECKED. */
   #saved: Buffer = Buffer.alloc(0);
   /** Ends with the steps so far: one at a time. */
@@ -70,10 +71,10 @@ export class LiveTables {
   /** Takes over what the MANIFEST says by now, durably. */
   follow(): Promise<void> {
     return this.#step(async () => {
-      if (this.#damage !== null) throw this.#damage;
+      if (this.#failure !== null) throw this.#failure;
       await this.#follow().catch((error: unknown) => {
-        // Also for calls that wait already: the next look might find only what was made of it.
-        if (error instanceof StoreDamage) this.#damage = error;
+        // For good: the next look might find only what was made of the damage, and a second fsync proves nothing.
+        if (error instanceof DiskError && error.code === 'EIO') this.#failure = error;
         throw error;
       });
     });

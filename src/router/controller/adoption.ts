@@ -7,7 +7,7 @@ import { LOG_END_LOST } from '../../common/damage.ts';
 import type { Membership, NodeRecord, PartitionRecord } from '../../common/topology.ts';
 import { type Context, countLeader, emit, type PartitionState } from './context.ts';
 import { contradicts, hearPromise } from './failover.ts';
-import type { NodeState, NodeState } from './nodes.ts';
+import type { NodeState } from './nodes.ts';
 import { finishPlan } from './planner.ts';
 import { sameLeader, sameRecord, sealedReplicas } from './record-rules.ts';
 import { formerRuns, isAdmitted, isOvertaken, rollbackProblem } from './runs.ts';
