@@ -241,6 +241,14 @@ export class WritePath {
     }
   }
 
+  /** A leader that has started again decides old entries first: a session of their time would be over at once. */
+  private opensSessions({ epoch, timestamp }: Entry): boolean {
+    const { leadership } = this;
+    return (
+      epoch === leadership.epoch || this.clock - timestamp <= leadership.host.options.sessionWindowMs / 2
+    );
+  }
+
   private sendTime(handle: RequestHandle): void {
     const { replica, host, epoch } = this.leadership;
     const { logTime } = replica.machine.mark;
@@ -251,7 +259,7 @@ export class WritePath {
   /** An entry was decided: answers those who wait for it. */
   decided(entry: Entry, result: WriteResult | null): void {
     if (entry.command.kind === 'tick') this.tickPending = false;
-    if (this.leadership.serving && this.timeWaiters.length > 0) {
+    if (this.leadership.serving && this.timeWaiters.length > 0 && this.opensSessions(entry)) {
       for (const handle of this.timeWaiters.splice(0)) this.sendTime(handle);
     }
     if (entry.requestId !== null) this.pending.delete(idKey(entry.requestId));
