@@ -9,7 +9,8 @@ export const NO_BYTES: Uint8Array = new Uint8Array(0);
 
 /** Writes a safe non-negative integer as 8 bytes. */
 export function writeU64(buffer: Buffer, offset: number, value: number): void {
-  assert(Number.isSafeInteger(value) && value >= 0, `not a safe non-negative integer: ${value}`);
+  // The text is made only where it is needed: a put comes here a dozen times.
+  if (!Number.isSafeInteger(value) || value < 0) assert(false, `not a safe non-negative integer: ${value}`);
   const high = Math.floor(value / 0x1_0000_0000);
   buffer.writeUInt32LE(value - high * 0x1_0000_0000, offset);
   buffer.writeUInt32LE(high, offset + 4);

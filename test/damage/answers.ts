@@ -71,9 +71,10 @@ async function checkRanges(db: RingkeepClient, model: Model): Promise<void> {
       exported.set(key, value);
   same(exported, model, 'export');
   const watched = new Map();
-  for await (const { key, value } of db.watch('', { snapshot: true, signal: AbortSignal.timeout(WHOLE_MS) }))
+  const signal = AbortSignal.timeout(WHOLE_MS);
+  for await (const { key, value } of db.watch('', { snapshot: true, signal }))
     if (watched.set(key, value).size === model.size) break;
-  same(watched, model, 'watch');
+  same(watched, model, `watch, with ${watched.size} keys${signal.aborted ? ' when the time was over' : ''}`);
 }
 
 /** Every answer is right, and nothing fails. */

@@ -135,10 +135,8 @@ export class PartitionLog {
 
   /** Notes the entry lastIndex + 1, which must be stored or pending right after. */
   extend(index: number, epoch: number): void {
-    assert(
-      index === this.lastIndex + 1,
-      `partition ${this.partition}: entry ${index} follows ${this.lastIndex}`,
-    );
+    if (index !== this.lastIndex + 1)
+      assert(false, `partition ${this.partition}: entry ${index} follows ${this.lastIndex}`);
     const last = this.#epochs.at(-1);
     assert(last === undefined || last.epoch <= epoch, `partition ${this.partition}: epochs do not fall`);
     this.lastIndex = index;
