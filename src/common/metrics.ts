@@ -15,11 +15,17 @@ export const LATENCY_BUCKETS: readonly number[] = [
   10,
 ];
 
+/** Made once: they watch the process for good, and would keep every node that it has opened before. */
+let ofProcess: Registry | undefined;
+
 /** Creates a process's registry, process metrics (memory, CPU, event-loop delay, GC) included. */
 export function createRegistry(labels: { readonly process: string; readonly node: string }): Registry {
-  const registry = new Registry();
+  if (ofProcess === undefined) {
+    ofProcess = new Registry();
+    collectDefaultMetrics({ register: ofProcess });
+  }
+  const registry = Registry.merge([ofProcess]);
   registry.setDefaultLabels({ ...labels });
-  collectDefaultMetrics({ register: registry });
   return registry;
 }
 
