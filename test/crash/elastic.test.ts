@@ -5,7 +5,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { Load } from '../support/load.ts';
-import { type ProcessCluster, startCluster } from '../support/processes.ts';
+import { eventually, type ProcessCluster, startCluster } from '../support/processes.ts';
 import { expectEqualReplicas } from '../support/replicas.ts';
 
 const PARTITIONS = 12;
@@ -30,6 +30,12 @@ it('3 nodes become 5 and 3 again under load, and nobody notices', { timeout: 400
   await delay(2_000);
   await cluster.join();
   await cluster.join();
+  // One that starts slowly has missed the first plan.
+  await eventually(
+    'a voter on n5',
+    async (missing) => (await votes(cluster)).n5 || missing('none'),
+    MOVES_MS,
+  );
   const grown = await cluster.whenMoved(MOVES_MS);
   await cluster.whenHealthy();
   const five = await votes(cluster);
