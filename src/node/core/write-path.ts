@@ -11,6 +11,7 @@ import {
   OVERLOADED_RETRY_AFTER_MS,
   REQUESTS_REMEMBERED_MAX,
   SESSION_SEQUENCES_MAX,
+  SESSION_WINDOW_MS,
   SESSIONS_MAX,
 } from '../../common/limits.ts';
 import { narrow } from '../../common/text.ts';
@@ -243,10 +244,7 @@ export class WritePath {
 
   /** A leader that has started again decides old entries first: a session of their time would be over at once. */
   private opensSessions({ epoch, timestamp }: Entry): boolean {
-    const { leadership } = this;
-    return (
-      epoch === leadership.epoch || this.clock - timestamp <= leadership.host.options.sessionWindowMs / 2
-    );
+    return epoch === this.leadership.epoch || this.clock - timestamp <= SESSION_WINDOW_MS / 2;
   }
 
   private sendTime(handle: RequestHandle): void {
