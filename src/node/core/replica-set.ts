@@ -72,7 +72,7 @@ export class ReplicaSet {
   restore(recovered: RecoveredReplica, input: RestoreInput): void {
     const { partition, meta } = recovered;
     let damage = recovered.damage;
-    let state = blankState(this.limits());
+    let state = this.blank();
     try {
       state = this.readState(partition, meta, input);
     } catch (error) {
@@ -116,6 +116,10 @@ export class ReplicaSet {
     return sessionLimits(this.host.options);
   }
 
+  private blank(): MachineState {
+    return blankState(this.limits());
+  }
+
   /** What the store has applied of a copy. Throws `DamagedRowError`, or the store's `DiskError`. */
   private readState(partition: number, meta: ReplicaMeta, input: RestoreInput): MachineState {
     const rowOf = (table: number): Buffer | null => {
@@ -147,11 +151,7 @@ export class ReplicaSet {
     const start = { baseIndex: lastIndex, baseEpoch: 0, lastIndex, commitIndex: lastIndex, logTime: 0 };
     const log = new ReplicaLog(partition, (record) => this.host.appendWal(record), start, []);
     const mark = { ...BLANK, index: lastIndex };
-    const replica = this.add(partition, meta, log, {
-      ...blankState(this.limits()),
-      mark,
-      checkpointIndex: lastIndex,
-    });
+    const replica = this.add(partition, meta, log, { ...this.blank(), mark, checkpointIndex: lastIndex });
     // The WAL has marked what it found damaged itself; that is told here like all other damage.
     if (replica.usable) replica.markDamaged(reason);
     else this.host.event({ level: 'error', event: 'replica_damaged', partition, reason });
@@ -251,7 +251,7 @@ export class ReplicaSet {
     const meta = blankMeta(id, this.host.nextGeneration());
     const start = { baseIndex: 0, baseEpoch: 0, lastIndex: 0, commitIndex: 0, logTime: 0 };
     const log = new ReplicaLog(partition, (wal) => this.host.appendWal(wal), start, []);
-    const replica = this.add(partition, meta, log, blankState(this.limits()));
+    const replica = this.add(partition, meta, log, this.blank());
     replica.setMeta(meta);
     this.host.event({ level: 'info', event: 'replica_created', partition, replica: id });
     replica.onRecord(record);
