@@ -110,7 +110,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'a session is not told that its early write is lost',
-    seed: 54,
+    seed: 149,
     breaks: '10',
     file: 'src/node/core/local-reads.ts',
     from: "machine.epochs.epochAt(index) === epoch ? 'ready' : 'lost';",

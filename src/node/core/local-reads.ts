@@ -118,9 +118,15 @@ export class LocalReads {
     read.early = waits;
     if (waits.length > 0 || sessionIndex > machine.decidedIndex) return false;
     // A session that has seen nothing would take an empty replica's word for it: one that is filled in the place of a damaged one.
-    if (sessionIndex === 0 && this.replica.isLearner) return false;
+    if (sessionIndex === 0 && this.replacesVoter()) return false;
     this.replica.gets.add(read.handle, read.key, 0, true);
     return true;
+  }
+
+  /** Routers and clients take it for the voter on its node. */
+  private replacesVoter(): boolean {
+    const { isLearner, record } = this.replica;
+    return isLearner && record!.voters.some(({ node }) => node === this.host.options.nodeId);
   }
 
   private judge({ index, epoch }: SessionMark): Verdict {
