@@ -40,14 +40,14 @@ export const BATCH_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'a quorum read does not see that a batch is about its key',
-    seed: 25,
     breaks: '10',
     file: 'src/node/core/entry.ts',
     from: `  return keyCommands(command)
     .filter(({ kind }) => kind !== 'check')
     .map(({ key }) => key);`,
     to: '  return [];',
-    caught: /invariant 10/,
+    caught: /a batch touches the keys that it writes/,
+    suite: 'src/node/core/entry.test.ts',
   },
   {
     name: 'an idempotency key is forgotten',

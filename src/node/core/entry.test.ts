@@ -5,7 +5,9 @@ import {
   type Entry,
   encodeEntry,
   FINGERPRINT_BYTES,
+  NO_CONDITION,
   peekEntry,
+  touchedKeys,
   UnknownEntryError,
 } from './entry.ts';
 
@@ -160,4 +162,10 @@ describe('the entry codec', () => {
       expect(() => decodeEntry(encoded.subarray(0, length)), `${length} bytes`).toThrow(UnknownEntryError);
     }
   });
+});
+
+it('a batch touches the keys that it writes, and not those that it checks', () => {
+  const written = { kind: 'delete', key: Uint8Array.of(1), condition: NO_CONDITION } as const;
+  const checked = { kind: 'check', key: Uint8Array.of(2), condition: NO_CONDITION } as const;
+  expect(touchedKeys({ kind: 'batch', items: [written, checked] })).toEqual([written.key]);
 });
