@@ -3,7 +3,7 @@
  * commands; tests that decide themselves when a process dies use processes.ts.
  * INVARIANT: only processes started here are signalled, by their pid, and all of them are gone after the test.
  */
-import { type ChildProcess, spawn } from 'node:child_process';
+import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
@@ -56,6 +56,11 @@ export function isRunning(pid: number): boolean {
   } catch {
     return process.platform !== 'linux';
   }
+}
+
+function childrenOf(parent: number): number[] {
+  const { stdout } = spawnSync('ps', ['-A', '-o', 'pid=,ppid='], { encoding: 'utf8' });
+  return [...(stdout ?? '').matchAll(new RegExp(`(\\d+) +${parent}$`, 'gm'))].map(([, pid]) => Number(pid));
 }
 
 /** Resolves when none of the processes runs any more. */
@@ -169,10 +174,15 @@ export class UpCluster {
 
   /** Ends everything, whatever state it is in, and removes a temporary directory that is left. */
   async clean(): Promise<void> {
+    if (!this.ended) {
+      // A node that it is starting again has not been told of yet, and would write into the directory while that is removed.
+      this.#child.kill('SIGSTOP');
+      for (const pid of childrenOf(this.pid)) this.#pids.add(pid);
+    }
     await this.end('SIGKILL');
     await allGone(this.pids);
     if (this.#lines.length > 0 && this.ready.ephemeral) {
-      await rm(this.ready.data, { recursive: true, force: true });
+      await rm(this.ready.data, { recursive: true, force: true, maxRetries: 5 });
     }
   }
 }
