@@ -1,6 +1,7 @@
+import { crc32c as native } from '@node-rs/crc32';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { crc32c } from './crc32c.ts';
+import { crc32c, crc32cBetween } from './crc32c.ts';
 
 describe('crc32c', () => {
   test('agrees with the vectors of RFC 3720 B.4', () => {
@@ -17,6 +18,21 @@ describe('crc32c', () => {
         const cut = Math.min(at, bytes.length);
         expect(crc32c(bytes.subarray(cut), crc32c(bytes.subarray(0, cut)))).toBe(crc32c(bytes));
       }),
+    );
+  });
+
+  test('is that of the library at every length, short or long', () => {
+    fc.assert(
+      fc.property(
+        fc.uint8Array({ minLength: 300, maxLength: 300 }),
+        fc.nat(7),
+        fc.nat(2 ** 32 - 1),
+        (bytes, from, initial) => {
+          for (let to = from; to <= bytes.length; to++)
+            expect(crc32cBetween(bytes, from, to, initial)).toBe(native(bytes.subarray(from, to), initial));
+        },
+      ),
+      { numRuns: 20 },
     );
   });
 

@@ -18,6 +18,9 @@ import {
 /** Read at a time: a fraction of a millisecond of the event loop. */
 const WINDOW_BYTES = 1024 * 1024;
 
+/** That of the last check, for the next one: each new megabyte brings a full collection of the heap nearer. */
+let spareWindow: Buffer | null = null;
+
 /** A block that was found whole. */
 export interface CheckedBlock extends Handle {
   readonly checksum: number;
@@ -64,7 +67,8 @@ export async function checkTable(file: OpenFile, entry: TableEntry): Promise<Tab
 
 async function checkRows(file: OpenFile, blocks: readonly Handle[], end: number): Promise<Uint32Array> {
   const checksums = new Uint32Array(blocks.length);
-  let window = Buffer.alloc(0);
+  let window = spareWindow ?? Buffer.allocUnsafeSlow(WINDOW_BYTES);
+  spareWindow = null;
   let from = 0;
   let to = 0;
   for (const [at, { offset, bytes }] of blocks.entries()) {
@@ -79,6 +83,7 @@ async function checkRows(file: OpenFile, blocks: readonly Handle[], end: number)
       throw new StoreDamage(file.name, `the block of rows at ${offset} fails its checksum`);
     checksums[at] = checksum;
   }
+  if (window.length === WINDOW_BYTES) spareWindow = window;
   return checksums;
 }
 

@@ -20,7 +20,7 @@
  *   The CRC covers everything else and the row key, so that a value under a wrong key is found too.
  */
 import { asBuffer, NO_BYTES, readU64, writeU64 } from '../../common/bytes.ts';
-import { crc32c } from '../../common/crc32c.ts';
+import { crc32c, crc32cBetween } from '../../common/crc32c.ts';
 import type { DueKey } from './entry.ts';
 
 export const TABLE_VALUES = 1;
@@ -191,17 +191,12 @@ export function versionOf(bytes: Uint8Array): number {
   return bytes.byteLength < VALUE_HEADER_BYTES ? 0 : readU64(asBuffer(bytes), 8);
 }
 
-const SHORT_ROW = Buffer.alloc(1024);
+const NO_CHECKSUM = Buffer.alloc(4);
 
-/** With zeroes in the place of the checksum. A short row is put together first: a call of the library takes longer than the copy. */
+/** With zeroes in the place of the checksum. */
 function crcOfValue(row: Uint8Array, value: Buffer): number {
-  const bytes = row.byteLength + value.byteLength;
-  if (bytes > SHORT_ROW.byteLength)
-    return crc32c(value.subarray(8), crc32c(Buffer.concat([row, value.subarray(0, 4)], row.byteLength + 8)));
-  SHORT_ROW.set(row);
-  SHORT_ROW.set(value, row.byteLength);
-  SHORT_ROW.writeUInt32LE(0, row.byteLength + 4);
-  return crc32c(SHORT_ROW.subarray(0, bytes));
+  const head = crc32c(NO_CHECKSUM, crc32cBetween(value, 0, 4, crc32c(row)));
+  return crc32cBetween(value, 8, value.byteLength, head);
 }
 
 /** Puts a checksum before opaque bytes (rows of all tables but that of values): u32 CRC32C over row key and bytes. */

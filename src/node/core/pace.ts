@@ -55,7 +55,7 @@ export class Pace {
 
   /** Writes per second that are taken; infinite: nobody is slowed down. */
   get limit(): number {
-    return Math.min(this.heldLimit, ...this.limits.values());
+    return this.limits.size === 0 ? this.heldLimit : Math.min(this.heldLimit, ...this.limits.values());
   }
 
   get isSlowed(): boolean {

@@ -212,7 +212,15 @@ function pageRows({ rows }: Page, withValues: boolean): Row[] | null {
     }
     const { version, expiresAt } = stored;
     const content = withValues ? shown(stored) : { value: NO_BYTES, codec: 0 };
-    page.push({ ...splitUserKey(row), ...content, version, expiresAt });
+    const named = splitUserKey(row);
+    page.push({
+      keyspace: named.keyspace,
+      key: named.key,
+      value: content.value,
+      codec: content.codec,
+      version,
+      expiresAt,
+    });
   }
   return page;
 }

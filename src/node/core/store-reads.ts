@@ -73,7 +73,8 @@ export class StoreReads {
   private begin(read: StoreRead): void {
     this.running++;
     this.start({
-      ...read,
+      kind: 'get',
+      key: read.key,
       done: (error, value) => {
         this.running--;
         assert(this.running >= 0, 'a read ends once');

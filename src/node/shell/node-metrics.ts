@@ -211,7 +211,12 @@ export class NodeMetrics {
 
   /** Counts replies. */
   replied(replies: readonly Reply[]): void {
-    for (const reply of replies) this.replies.inc({ result: reply.failure?.code ?? reply.result });
+    const counts = new Map<string, number>();
+    for (const { failure, result } of replies) {
+      const name = failure?.code ?? result;
+      counts.set(name, (counts.get(name) ?? 0) + 1);
+    }
+    for (const [result, count] of counts) this.replies.inc({ result }, count);
   }
 
   /** Counts an event of the core. */

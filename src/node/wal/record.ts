@@ -21,7 +21,7 @@
  * of its own. An ENTRY with FLAG_COPY is an entry of the log once more, at a new place: it adds nothing, and
  * its payload is drawn in `payloads.ts`. A flag that is not known means that the record is not understood.
  */
-import { crc32c } from '../../common/crc32c.ts';
+import { crc32c, crc32cBetween } from '../../common/crc32c.ts';
 import { assert } from '../../common/errors.ts';
 
 /** Bytes of a record header. */
@@ -101,7 +101,7 @@ export function segmentSeed(salt: Uint8Array, number: number): number {
 }
 
 function headerSum(bytes: Uint8Array, at: number, seed: number, offset: number): number {
-  return crc32c(bytes.subarray(at + 8, at + HEADER_BYTES), (seed ^ (offset / 8)) >>> 0);
+  return crc32cBetween(bytes, at + 8, at + HEADER_BYTES, (seed ^ (offset / 8)) >>> 0);
 }
 
 /**
@@ -132,7 +132,7 @@ export function putRecord(
   view.setUint32(at + 56, payload.length, true);
   bytes.set(payload, at + HEADER_BYTES);
   bytes.fill(0, at + HEADER_BYTES + payload.length, at + length);
-  view.setUint32(at + 60, crc32c(bytes.subarray(at + HEADER_BYTES, at + length)), true);
+  view.setUint32(at + 60, crc32cBetween(bytes, at + HEADER_BYTES, at + length), true);
   return length;
 }
 

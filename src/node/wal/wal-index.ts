@@ -138,7 +138,8 @@ export class PartitionLog {
     if (index !== this.lastIndex + 1)
       assert(false, `partition ${this.partition}: entry ${index} follows ${this.lastIndex}`);
     const last = this.#epochs.at(-1);
-    assert(last === undefined || last.epoch <= epoch, `partition ${this.partition}: epochs do not fall`);
+    if (last !== undefined && last.epoch > epoch)
+      assert(false, `partition ${this.partition}: epochs do not fall`);
     this.lastIndex = index;
     if (last?.epoch !== epoch) this.#epochs.push({ index, epoch });
   }

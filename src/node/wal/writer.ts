@@ -117,7 +117,7 @@ export class WalWriter implements Wal {
       this.#appendMeta(log ?? this.#newLog(record.partition), record.meta, lsn);
       return lsn;
     }
-    assert(log?.meta, `partition ${record.partition} has a meta before any ${record.type}`);
+    if (!log?.meta) assert(false, `partition ${record.partition} has a meta before any ${record.type}`);
     const { partition, lastLsn } = log;
     if (record.type === 'entry') {
       const { index, epoch, payload } = record;
