@@ -18,6 +18,7 @@ const LAYERS = {
   client: ['client', 'common'],
   keyv: ['keyv', 'client', 'common'],
   level: ['level', 'client', 'common'],
+  testing: ['testing', 'client', 'router', 'node', 'common'],
   check: ['check', 'common'],
   chaos: ['chaos', 'check', 'client', 'common'],
   cli: ['cli', 'chaos', 'check', 'client', 'router', 'node', 'common'],
@@ -25,6 +26,7 @@ const LAYERS = {
   // Steps of the data path by themselves.
   'bench/micro': ['bench/micro', 'client', 'router', 'node', 'common'],
   'bench/sketches': ['bench/sketches', 'bench', 'node', 'common'],
+  'bench/testing': ['testing'],
 };
 
 /** Pure and synchronous: events in, effects out. */
@@ -71,7 +73,7 @@ const OWNERS = [
   ],
   [
     /^node:fs$|^node:fs\/promises$/,
-    /^src\/common\/node-disk\.ts$|^src\/common\/tables\/files\.ts$|^src\/cli\/|^src\/chaos\/(process|local-process|cluster|watch|tools|namespaces|mounts)\.ts$|^src\/chaos\/faults\/|^src\/common\/wire\/schema\.ts$|^bench\/(main|options|program|session|micro\/\w+|profile\/main)\.ts$|^bench\/servers\/|^bench\/compare\/(course|etcd|main|processes|redis|system)\.ts$|^bench\/(growth|moves|reads|salts)\/main\.ts$/,
+    /^src\/common\/node-disk\.ts$|^src\/common\/tables\/files\.ts$|^src\/cli\/|^src\/testing\/(cluster|reminder)\.ts$|^src\/chaos\/(process|local-process|cluster|watch|tools|namespaces|mounts)\.ts$|^src\/chaos\/faults\/|^src\/common\/wire\/schema\.ts$|^bench\/(main|options|program|session|micro\/\w+|profile\/main)\.ts$|^bench\/servers\/|^bench\/compare\/(course|etcd|main|processes|redis|system)\.ts$|^bench\/(growth|moves|reads|salts)\/main\.ts$/,
   ],
   [/^abstract-level$/, /^src\/level\//],
   [/^snappy$/, /^src\/common\/tables\/block\.ts$/],

@@ -6,6 +6,7 @@
  */
 import { type ErrorCode, type ErrorDetails, RingkeepError } from '../common/errors.ts';
 import { describe } from '../common/failure.ts';
+import { REQUEST_TIMEOUT_MS_MAX } from '../common/limits.ts';
 import type { Link } from './link.ts';
 import type { Operation } from './operation.ts';
 import {
@@ -74,9 +75,11 @@ export function judge(operation: Operation, error: RingkeepError, context: Attem
   }
   if (operation.lastError === null || MEANINGFUL.has(error.code)) operation.lastError = error;
   const kind = retryClass(error.code);
-  if (kind === 'never' || isLostForGood(error)) {
+  // No call has the time to wait that long, and its caller should not either.
+  const isFutile = (error.retryAfterMs ?? 0) > REQUEST_TIMEOUT_MS_MAX;
+  if (kind === 'never' || isFutile || isLostForGood(error)) {
     const code = operation.applied ? 'ACK_NOT_REACHED' : error.code;
-    return { kind: 'end', error: restate(operation, code, describe(error), error) };
+    return { kind: 'end', error: restate(operation, code, describe(error), isFutile ? null : error) };
   }
   if (kind === 'redirect' && context.redirect && !operation.redirected) {
     operation.redirected = true;

@@ -7,6 +7,7 @@
 import { RingkeepError } from '../common/errors.ts';
 import type { Fence } from './fence.ts';
 import { type HeldRow, ignoreTrouble, Lease } from './lease.ts';
+import type { LeaseClock } from './lease-clock.ts';
 import type { Entry, Receipt } from './operation.ts';
 import type { CallOptions } from './options.ts';
 import type { Patience } from './patience.ts';
@@ -44,15 +45,16 @@ function pauseMs(looks: number, expiresAt: number | null): number {
 export async function acquire<F extends Fence | null>(
   claim: Claim<F>,
   ttlMs: number,
+  clock: LeaseClock,
   patience: Patience,
   waits: boolean,
 ): Promise<Lease<F> | null> {
   for (let over: number | null = 0; over !== null; over = await whenFree(claim, patience, waits)) {
-    const takenAt = performance.now();
+    const takenAt = clock.now();
     const { applied, version } = await take(claim, over, patience);
     if (!applied) continue;
     const row = claim.held(version);
-    if (performance.now() < takenAt + ttlMs) return new Lease(row, ttlMs, version, takenAt);
+    if (clock.now() < takenAt + ttlMs) return new Lease(row, ttlMs, version, takenAt, clock);
     // The answer took so long that its time may be over.
     await row.remove(version);
   }

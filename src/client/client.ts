@@ -17,6 +17,7 @@ import { HistoryRecorder } from './history.ts';
 import { type Key, Keyspace, type PutResult } from './keyspace.ts';
 import type { KeyspaceContext } from './keyspace-context.ts';
 import type { Lease } from './lease.ts';
+import { leaseClockAt } from './lease-clock.ts';
 import type { Transport } from './link.ts';
 import type { Lock } from './lock.ts';
 import { checkCache, NearCache } from './near-cache.ts';
@@ -252,6 +253,7 @@ export class RingkeepClient {
       codec: checkCodec(options.codec, this.#options.codec),
       ack: checkAck(options.ack, this.#options.ack),
       requestTimeoutMs: this.#options.requestTimeoutMs,
+      clock: leaseClockAt(this.#options.endpoints),
       ending: this.#ending.signal,
       turns: this.#turns,
       cache: null,

@@ -122,7 +122,13 @@ function findOffenceInObject(value: object): Offence | null {
   }
   const prototype = Object.getPrototypeOf(value) as object | null;
   if (!isPlain(prototype)) {
-    if (prototype === Date.prototype || value instanceof Uint8Array) return null;
+    // Two classes while a test has fake timers.
+    if (
+      prototype === Date.prototype ||
+      prototype === globalThis.Date.prototype ||
+      value instanceof Uint8Array
+    )
+      return null;
     const name = (value.constructor as { name?: unknown } | undefined)?.name;
     return { what: `an object of class ${String(name || 'without a name')}`, path: '' };
   }

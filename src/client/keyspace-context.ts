@@ -2,6 +2,7 @@
 import { assert, RingkeepError } from '../common/errors.ts';
 import type { CodecName } from './codec.ts';
 import type { Engine } from './engine.ts';
+import type { LeaseClock } from './lease-clock.ts';
 import type { NearCache } from './near-cache.ts';
 import type { Receipt } from './operation.ts';
 import type { Ack } from './options.ts';
@@ -25,6 +26,7 @@ export interface KeyspaceContext {
   /** Null: the cluster's default. */
   readonly ack: Ack | null;
   readonly requestTimeoutMs: number;
+  readonly clock: LeaseClock;
   /** Aborted when the client is closed: what goes on by itself ends. */
   readonly ending: AbortSignal;
   /** Whose turn it is to ask for news. */

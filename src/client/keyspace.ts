@@ -408,9 +408,9 @@ export class Keyspace<T = unknown> {
    * await lease.release();
    */
   async lease(key: Key, value: T, options: LeaseOptions = NO_OPTIONS): Promise<Lease> {
-    const { codec, requestTimeoutMs } = this.#context;
+    const { codec } = this.#context;
     const encoded = { value: encodeValue(codec, value), codec: CODEC_TAGS[codec] };
-    return takeLease(this.#rows, key, encoded, options, requestTimeoutMs);
+    return takeLease(this.#rows, key, encoded, options, this.#context);
   }
 
   /**
@@ -431,7 +431,7 @@ export class Keyspace<T = unknown> {
    * }
    */
   lock(name: Key, options: LeaseOptions = NO_OPTIONS): Promise<Lock> {
-    return takeLock(this.#rows, name, options, this.#context.requestTimeoutMs);
+    return takeLock(this.#rows, name, options, this.#context);
   }
 
   /**
@@ -442,7 +442,7 @@ export class Keyspace<T = unknown> {
    * await lock?.release();
    */
   tryLock(name: Key, options: LeaseOptions = NO_OPTIONS): Promise<Lock | null> {
-    return tryLock(this.#rows, name, options, this.#context.requestTimeoutMs);
+    return tryLock(this.#rows, name, options, this.#context);
   }
 
   /** What leases and locks are written to: text, acknowledged at quorum, whatever this keyspace has (lock.ts). */

@@ -6,6 +6,7 @@
  */
 import { RingkeepError } from '../common/errors.ts';
 import type { Fence } from './fence.ts';
+import type { LeaseClock } from './lease-clock.ts';
 import type { Receipt } from './operation.ts';
 
 /** The row in the store that stays only as long as it is renewed. */
@@ -23,11 +24,6 @@ const RENEWED_AFTER = 1 / 3;
 /** One that was refused is sent again after this part. */
 const AGAIN_AFTER = 1 / 10;
 
-/** A timer that keeps no process alive: what nobody renews goes by itself. */
-function after(ms: number, run: () => void): NodeJS.Timeout {
-  return setTimeout(run, Math.max(0, ms)).unref();
-}
-
 /** Lets an operating error pass; anything else is a bug. */
 export function ignoreTrouble(error: unknown): void {
   if (!(error instanceof RingkeepError)) throw error;
@@ -43,19 +39,21 @@ export function ignoreTrouble(error: unknown): void {
 export class Lease<F extends Fence | null = null> {
   readonly #row: HeldRow<F>;
   readonly #ttlMs: number;
+  readonly #clock: LeaseClock;
   readonly #lost = new AbortController();
   #version = 0;
   /** Monotonic ms; the row may be gone from then on. */
   #until = 0;
-  #ending: NodeJS.Timeout | undefined;
-  #next: NodeJS.Timeout | undefined;
+  #cancelEnd = (): void => {};
+  #cancelRenewal = (): void => {};
   #renewing: Promise<void> | null = null;
   #returned = false;
   /** The store has said that the row is not there any more. */
   #gone = false;
 
   /** @internal `takenAt`: when the write was sent that made the row, monotonic ms. Use `db.lease` or `db.lock`. */
-  constructor(row: HeldRow<F>, ttlMs: number, version: number, takenAt: number) {
+  constructor(row: HeldRow<F>, ttlMs: number, version: number, takenAt: number, clock: LeaseClock) {
+    this.#clock = clock;
     this.#row = row;
     this.#ttlMs = ttlMs;
     this.#extend(version, takenAt);
@@ -76,7 +74,7 @@ export class Lease<F extends Fence | null = null> {
 
   /** Whether it is held, as far as this process can know now: also right after a pause, before `signal` had a chance. */
   get held(): boolean {
-    if (performance.now() >= this.#until) this.#loseByTime();
+    if (this.#clock.now() >= this.#until) this.#loseByTime();
     return !this.#returned && !this.signal.aborted;
   }
 
@@ -106,19 +104,20 @@ export class Lease<F extends Fence | null = null> {
     this.#until = askedAt + this.#ttlMs;
     if (this.#returned || this.signal.aborted) return;
     this.#stop();
-    const now = performance.now();
-    this.#ending = after(this.#until - now, () => this.#loseByTime());
+    const now = this.#clock.now();
+    this.#cancelEnd = this.#clock.after(this.#until - now, () => this.#loseByTime());
     this.#renewAfter(askedAt + this.#ttlMs * RENEWED_AFTER - now);
   }
 
   #renewAfter(ms: number): void {
-    this.#next = after(ms, () => {
+    this.#cancelRenewal = this.#clock.after(ms, async () => {
       if (this.held) this.#renewing = this.#renew();
+      await this.#renewing;
     });
   }
 
   async #renew(): Promise<void> {
-    const askedAt = performance.now();
+    const askedAt = this.#clock.now();
     try {
       const { applied, version } = await this.#row.renew(this.#version, Math.max(1, this.#until - askedAt));
       if (applied) return this.#extend(version, askedAt);
@@ -144,7 +143,7 @@ export class Lease<F extends Fence | null = null> {
   }
 
   #stop(): void {
-    clearTimeout(this.#ending);
-    clearTimeout(this.#next);
+    this.#cancelEnd();
+    this.#cancelRenewal();
   }
 }

@@ -13,7 +13,7 @@ import type { PutOperation } from '../common/wire/messages.ts';
 import { acquire, type Claim } from './claim.ts';
 import { type Fence, lockKeys } from './fence.ts';
 import type { Keyspace } from './keyspace.ts';
-import type { Key } from './keyspace-context.ts';
+import type { Key, KeyspaceContext } from './keyspace-context.ts';
 import type { HeldRow, Lease } from './lease.ts';
 import {
   checkLeaseTtl,
@@ -126,10 +126,10 @@ export async function takeLease(
   key: Key,
   value: Encoded,
   options: LeaseOptions,
-  requestTimeoutMs: number,
+  { requestTimeoutMs, clock }: KeyspaceContext,
 ): Promise<Lease> {
   const [ttlMs, patience] = times('lease', options, requestTimeoutMs);
-  return acquired(await acquire(leaseClaim(rows, key, value, ttlMs), ttlMs, patience, true));
+  return acquired(await acquire(leaseClaim(rows, key, value, ttlMs), ttlMs, clock, patience, true));
 }
 
 /** See `Keyspace.lock`. */
@@ -137,10 +137,10 @@ export async function takeLock(
   rows: Keyspace<string>,
   name: Key,
   options: LeaseOptions,
-  requestTimeoutMs: number,
+  { requestTimeoutMs, clock }: KeyspaceContext,
 ): Promise<Lock> {
   const [ttlMs, patience] = times('lock', options, requestTimeoutMs);
-  return acquired(await acquire(lockClaim(rows, name, ttlMs), ttlMs, patience, true));
+  return acquired(await acquire(lockClaim(rows, name, ttlMs), ttlMs, clock, patience, true));
 }
 
 /** See `Keyspace.tryLock`. */
@@ -148,10 +148,10 @@ export async function tryLock(
   rows: Keyspace<string>,
   name: Key,
   options: LeaseOptions,
-  requestTimeoutMs: number,
+  { requestTimeoutMs, clock }: KeyspaceContext,
 ): Promise<Lock | null> {
   const [ttlMs, patience] = times('tryLock', options, requestTimeoutMs);
-  return acquire(lockClaim(rows, name, ttlMs), ttlMs, patience, false);
+  return acquire(lockClaim(rows, name, ttlMs), ttlMs, clock, patience, false);
 }
 
 function acquired<L>(lease: L | null): L {

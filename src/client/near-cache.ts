@@ -101,6 +101,8 @@ export class NearCache {
   #bytes = 0;
   #hits = 0;
   #misses = 0;
+  /** Of the clock, when the entries were read. */
+  #leaps = 0;
 
   constructor(context: KeyspaceContext, options: Required<CacheOptions>) {
     this.#context = context;
@@ -123,6 +125,9 @@ export class NearCache {
   }
 
   #known(name: string): StoredEntry | undefined {
+    const { leaps } = this.#context.clock;
+    if (leaps !== this.#leaps) for (const each of this.#entries.keys()) this.#drop(each);
+    this.#leaps = leaps;
     const cached = this.#entries.get(name);
     if (cached === undefined) return undefined;
     const followed = this.#followed.get(cached.partition);

@@ -89,4 +89,11 @@ function wrap(logger: pino.Logger): Log {
 }
 
 /** A log that writes nothing; for tests and for libraries in other people's processes. */
-export const silentLog: Log = wrap(pino({ level: 'silent' }));
+export const silentLog: Log = {
+  debug() {},
+  info() {},
+  warn() {},
+  error() {},
+  fatal() {},
+  with: () => silentLog,
+};

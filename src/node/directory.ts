@@ -7,6 +7,7 @@ import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { NO_BYTES } from '../common/bytes.ts';
 import type { Finding } from '../common/damage.ts';
+import type { Disk } from '../common/disk.ts';
 import type { Log } from '../common/log.ts';
 import { type DirectoryLock, lockDirectory, makeDataDirectory, NodeDisk } from '../common/node-disk.ts';
 import { orDamage, removeStore, StoreDamage } from '../common/tables/files.ts';
@@ -15,7 +16,7 @@ import type { NodeCoreOptions } from './core/api.ts';
 import type { Findings } from './damage/findings.ts';
 import { FATES, isHit, judge, type Verdict } from './damage/verdicts.ts';
 import { type Format, mendFormat, openFormat } from './format.ts';
-import { type LevelStore, openLevelStore } from './level-store.ts';
+import { type NodeStore, openLevelStore } from './level-store.ts';
 import type { NodeOptions } from './options.ts';
 import { readTopology, TOPOLOGY_NAME } from './shell/topology-file.ts';
 import type { Mended } from './store/inspection.ts';
@@ -44,9 +45,9 @@ function withoutEnds(opened: OpenedWal): OpenedWal {
 
 /** See the head of this file. */
 export class NodeDirectory {
-  disk!: NodeDisk;
+  disk!: Disk;
   format!: Format;
-  store!: LevelStore;
+  store!: NodeStore;
   opened!: OpenedWal;
   topology: Topology | null = null;
   /** What was wrong with the store. */
@@ -56,7 +57,8 @@ export class NodeDirectory {
   readonly #options: NodeOptions;
   readonly #log: Log;
   readonly #findings: Findings;
-  #lock!: DirectoryLock;
+  #lock: DirectoryLock | undefined;
+  readonly #timers = new Set<NodeJS.Timeout>();
   #setAside: string[] = [];
 
   constructor(options: NodeOptions, log: Log, findings: Findings) {
@@ -68,9 +70,12 @@ export class NodeDirectory {
   /** Opens all but the WAL. A store that is `hopeless`, or cannot be opened, is set aside for an empty one. */
   async open(hopeless: StoreDamage | null, onDamage: (damage: StoreDamage) => void): Promise<void> {
     const { dataDirectory, id, tableCheckIntervalMs } = this.#options;
-    makeDataDirectory(dataDirectory);
-    this.#lock = await lockDirectory(dataDirectory);
-    const disk = new NodeDisk(dataDirectory);
+    const memory = this.#options.surroundings?.memory;
+    if (memory === undefined) {
+      makeDataDirectory(dataDirectory);
+      this.#lock = await lockDirectory(dataDirectory);
+    }
+    const disk = memory?.disk ?? new NodeDisk(dataDirectory);
     this.disk = disk;
     this.topology = readTopology(disk);
     const wrong = mendFormat(
@@ -87,7 +92,7 @@ export class NodeDirectory {
         'written anew when a router tells the topology',
       );
     const turns = tableCheckIntervalMs === undefined ? {} : { checkIntervalMs: tableCheckIntervalMs };
-    const openStore = (): Promise<LevelStore> => {
+    const openStore = (): Promise<NodeStore> => {
       disk.makeDirectorySync(STORE);
       return openLevelStore(join(dataDirectory, STORE), {
         disk,
@@ -97,7 +102,7 @@ export class NodeDirectory {
         ...turns,
       });
     };
-    const store = hopeless ?? (await orDamage(openStore()));
+    const store = memory?.openStore() ?? hopeless ?? (await orDamage(openStore()));
     this.mended = store instanceof StoreDamage ? [this.#putAside(store)] : store.checked.mended;
     this.store = store instanceof StoreDamage ? await openStore() : store;
     this.#setAside = disk.listSync('').filter((name) => name.startsWith(SET_ASIDE));
@@ -145,7 +150,11 @@ export class NodeDirectory {
       directory: 'wal',
       found: (lastLsn) => this.format.noteLogEnd(lastLsn),
       schedule: (delayMs, run) => {
-        setTimeout(run, delayMs).unref();
+        const timer = setTimeout(() => {
+          this.#timers.delete(timer);
+          run();
+        }, delayMs);
+        this.#timers.add(timer.unref());
       },
       listener,
       options: { segmentBytes: walSegmentBytes, reserveBytes: walReserveBytes },
@@ -218,6 +227,7 @@ export class NodeDirectory {
   async close(): Promise<void> {
     await new Promise((closed) => this.opened.wal.close(closed));
     await new Promise((closed) => this.store.close(closed));
-    await this.#lock.release();
+    for (const timer of this.#timers) clearTimeout(timer);
+    await this.#lock?.release();
   }
 }

@@ -119,6 +119,10 @@ export interface TableCheck extends Pick<Inspected, 'mended' | 'lost'> {
   readonly ms: number;
 }
 
+/** What a node needs of its store besides what its core does. */
+export type NodeStore = Store &
+  Pick<LevelStore, 'checked' | 'clearing' | 'forgetLost' | 'page' | 'sizeOf' | 'stats'>;
+
 /**
  * See `openLevelStore`. Buffers given to `write` must not change before its callback. Callbacks never run
  * inside a call.

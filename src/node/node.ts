@@ -3,7 +3,6 @@
  * the node does is decided in `core/`; this file only puts the parts together.
  * INVARIANT: nothing is answered before the WAL's tail has been made durable again (`openWal` does that first).
  */
-import { setTimeout as delay } from 'node:timers/promises';
 import { DiskError } from '../common/disk.ts';
 import { FailStop, type RingkeepError } from '../common/errors.ts';
 import { hotFigures, hotJson } from '../common/hot.ts';
@@ -27,7 +26,8 @@ import { NodeDirectory, randomId } from './directory.ts';
 import type { Format } from './format.ts';
 import { coreOptions, type NodeOptions } from './options.ts';
 import { ControllerLinks } from './shell/controllers.ts';
-import { Engine } from './shell/engine.ts';
+import { drain } from './shell/drain.ts';
+import { Engine, type EngineOutputs } from './shell/engine.ts';
 import { NodeMetrics } from './shell/node-metrics.ts';
 import { PeerLinks } from './shell/peers.ts';
 import { ReplicaWatch } from './shell/replica-watch.ts';
@@ -40,9 +40,6 @@ export type { RunningNode };
 const SPACE_CHECK_MS = 500;
 /** Between two looks at how large replicas are. */
 const FIGURES_MS = 5_000;
-const DRAIN_POLL_MS = 20;
-/** Longest wait for commits and answers at the end, also when the grace was used up by waiting for a successor. */
-const SETTLE_MS = 500;
 
 class NodeShell {
   readonly options: NodeOptions;
@@ -59,7 +56,8 @@ class NodeShell {
   private controllers: ControllerLinks | null = null;
   private sessions!: Sessions;
   private watchers!: TopologyWatchers;
-  private metrics!: NodeMetrics;
+  /** Null where nobody can ask for them. */
+  private metrics: NodeMetrics | null = null;
   private topologyFile!: TopologyFile;
   private readonly timers: NodeJS.Timeout[] = [];
   private walFull = false;
@@ -89,10 +87,14 @@ class NodeShell {
     await this.directory.open(hopeless, (damage) => this.metDamage(damage));
     this.makeEngine();
     await this.recover();
-    await this.listen();
+    await this.listen().catch(async (error: unknown) => {
+      await this.kill();
+      throw error;
+    });
     for (const address of advertisedLoopback(this.options))
       this.log.warn('loopback_advertised', { address, listen: this.options.listen });
     this.connect();
+    this.options.surroundings?.opened({ engine: this.engine, checkSpace: () => this.checkSpace() });
     this.log.info('node_started', {
       address: this.address,
       http: this.http?.address,
@@ -111,6 +113,10 @@ class NodeShell {
       httpAddress: this.http?.address ?? null,
       stop: (graceMs = limits.DRAIN_MS) => {
         this.stopping ??= this.stop(graceMs);
+        return this.stopping;
+      },
+      kill: () => {
+        this.stopping ??= this.kill();
         return this.stopping;
       },
       failed: this.failed,
@@ -141,7 +147,7 @@ class NodeShell {
   private makeEngine(): void {
     const { options, format } = this;
     const core = new NodeCore(coreOptions(options, format));
-    this.engine = new Engine(core, this.directory.store, {
+    const outputs: EngineOutputs = {
       sendPeers: (node, messages) => this.peers.send(node, messages),
       sendController: (part) => this.controllers?.send(part),
       reply: (connection, replies) => this.sessions.reply(connection, replies),
@@ -149,20 +155,23 @@ class NodeShell {
       event: (event) => {
         const { level, event: name, ...fields } = event;
         this.log[level](name, fields as Record<string, string | number>);
-        this.metrics.event(event);
+        this.metrics?.event(event);
         if (name === 'replica_damaged' && this.desk.noteDamaged(event))
           this.metDamage(new Error(String(event.reason)));
       },
       failed: (error) => this.failStop(error),
-    });
-    this.metrics = new NodeMetrics(
-      options.id,
-      () => this.figures(),
-      () => this.storage(),
-    );
+    };
+    this.engine = new Engine(core, this.directory.store, outputs, options.surroundings?.wall);
     this.desk = new DamageDesk(this.engine, this.directory, this.findings);
-    this.findings.register(this.metrics.registry, () => this.desk.report());
-    this.sessions = new Sessions(this.engine, (replies) => this.metrics.replied(replies));
+    if (options.httpListen !== undefined) {
+      this.metrics = new NodeMetrics(
+        options.id,
+        () => this.figures(),
+        () => this.storage(),
+      );
+      this.findings.register(this.metrics.registry, () => this.desk.report());
+    }
+    this.sessions = new Sessions(this.engine, (replies) => this.metrics?.replied(replies));
     this.watchers = new TopologyWatchers(() => core.topology());
     this.topologyFile = new TopologyFile(this.directory.disk, (error) =>
       this.log.warn('topology_not_saved', { error }),
@@ -221,25 +230,26 @@ class NodeShell {
       },
       log: this.log,
     });
+    const services = {
+      keyValue: this.sessions.service,
+      topology: this.watchers.service,
+      replication: this.peers.service,
+      admin: adminService(
+        this.engine,
+        this.directory.store,
+        () => this.status(),
+        () => ({ ...this.figures(), storage: this.storage(), damage: this.desk.report() }),
+        (partitions) => this.desk.giveUp(partitions),
+      ),
+    };
     this.server = await createServer({
       listen: options.listen,
       insecure: options.insecure ?? false,
       identity: () => this.identity(),
-      services: {
-        keyValue: this.sessions.service,
-        topology: this.watchers.service,
-        replication: this.peers.service,
-        admin: adminService(
-          this.engine,
-          this.directory.store,
-          () => this.status(),
-          () => ({ ...this.figures(), storage: this.storage(), damage: this.desk.report() }),
-          (partitions) => this.desk.giveUp(partitions),
-        ),
-      },
+      services: options.surroundings?.intercept(services) ?? services,
     });
     this.server.setServing(true);
-    if (options.httpListen === undefined) return;
+    if (options.httpListen === undefined || this.metrics === null) return;
     this.http = await createHttpServer({
       listen: options.httpListen,
       insecure: options.insecure ?? false,
@@ -291,7 +301,7 @@ class NodeShell {
   }
 
   private every(periodMs: number, run: () => void): void {
-    this.timers.push(setInterval(run, periodMs));
+    this.timers.push(setInterval(() => this.options.surroundings?.isPaused() || run(), periodMs));
   }
 
   // ---------------------------------------------------------------- running
@@ -415,7 +425,7 @@ class NodeShell {
 
   private checkSpace(): void {
     const reserve = this.options.diskReserveBytes ?? limits.DISK_RESERVE_BYTES;
-    const free = this.directory.disk.freeBytesSync();
+    const free = this.options.surroundings?.isDiskFull() ? 0 : this.directory.disk.freeBytesSync();
     this.spaceLow = free < reserve;
     this.tellDiskFull();
     if (this.controllers?.attached === true) this.desk.makeRoom();
@@ -433,42 +443,24 @@ class NodeShell {
 
   // ---------------------------------------------------------------- stop
 
-  /**
-   * Whether a partition that was `led` here, since this was first asked, has no leader elsewhere yet. Not leading any more
-   * is not enough: the controller still needs the answer to its Seal, or the hand-over becomes a failover.
-   */
-  private handsOver(led: Set<number>): boolean {
-    const { id } = this.options;
-    const { core } = this.engine;
-    for (const { partition, leader, voters } of core.topology()?.records ?? []) {
-      const here = leader?.node === id && leader.boot === this.format.boot;
-      if (here && voters.some(({ node }) => node !== id)) led.add(partition);
-      else if (leader !== null && !here) led.delete(partition);
-    }
-    return led.size > 0 || core.handOverCount() > 0;
-  }
-
-  private async drain(until: number): Promise<void> {
-    this.draining = true;
-    this.log.info('node_stopping', { leaders: this.engine.core.leaderCount() });
-    this.engine.run((core) => core.drain());
-    this.controllers?.heartbeat();
-    const { core } = this.engine;
-    const led = new Set<number>();
-    while (this.handsOver(led) && this.controllers?.attached === true && Date.now() < until) {
-      await delay(DRAIN_POLL_MS);
-    }
-    // What nobody has taken over (no controller, no other voter): let it commit, and answer those who wait.
-    this.engine.run((running) => running.pauseLeaderships());
-    const settleUntil = Date.now() + SETTLE_MS;
-    while (!core.settled && Date.now() < settleUntil) await delay(DRAIN_POLL_MS);
-  }
-
   private async stop(graceMs: number): Promise<void> {
     const until = Date.now() + graceMs;
-    if (!this.isSilent) await this.drain(until);
+    if (!this.isSilent) {
+      this.draining = true;
+      this.log.info('node_stopping', { leaders: this.engine.core.leaderCount() });
+      await drain(this.engine, this.controllers!, until);
+    }
     this.server.setServing(false);
     await this.server.stop(Math.max(0, Math.min(500, until - Date.now())));
+    await this.close();
+  }
+
+  private kill(): Promise<void> {
+    this.server?.kill();
+    return this.close();
+  }
+
+  private async close(): Promise<void> {
     this.fallSilent();
     this.topologyFile.close();
     await this.http?.stop();

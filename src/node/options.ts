@@ -5,6 +5,7 @@ import type { Log, LogLevel } from '../common/log.ts';
 import { createRandom } from '../common/random.ts';
 import type { NodeCoreOptions } from './core/api.ts';
 import type { Format } from './format.ts';
+import type { NodeSurroundings } from './surroundings.ts';
 
 /** How a node is started. Addresses are HOST:PORT; port 0 takes a free one. */
 export interface NodeOptions {
@@ -45,6 +46,7 @@ export interface NodeOptions {
   readonly protocolMax?: number;
   readonly logLevel?: LogLevel;
   readonly log?: Log;
+  readonly surroundings?: NodeSurroundings;
 }
 
 /** Returns what the core of a node is told, for one start on its directory. */
@@ -55,7 +57,7 @@ export function coreOptions(options: NodeOptions, format: Format): NodeCoreOptio
     boot: format.boot,
     run: format.runs.at(-1)!,
     valueBytesMax: options.valueBytesMax ?? limits.VALUE_BYTES_MAX,
-    random: createRandom(randomBytes(6).readUIntBE(0, 6)).next,
+    random: createRandom(options.surroundings?.seed() ?? randomBytes(6).readUIntBE(0, 6)).next,
     checkpointBytes: options.checkpointBytes ?? limits.CHECKPOINT_BYTES,
     walRetentionBytes: options.walRetentionBytes ?? limits.WAL_RETENTION_BYTES,
     walHeldBytes: limits.WAL_HELD_BYTES,

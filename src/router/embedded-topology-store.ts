@@ -167,6 +167,22 @@ export async function openEmbeddedTopologyStore(
   }
 }
 
+/** Returns an empty store that ends with its router. */
+export function volatileTopologyStore(): EmbeddedTopologyStore {
+  const state = { storeId: randomBytes(8).toString('hex'), revision: 0, entries: new Map() };
+  const nothing = async (): Promise<void> => {};
+  return new EmbeddedTopologyStore({ batch: nothing, close: nothing }, { state, hashes: new Map() }, {});
+}
+
+/** Where an open store writes; it reads from memory. */
+interface Rows {
+  batch(
+    rows: { type: 'put'; key: Uint8Array; value: Uint8Array }[],
+    options: { sync: boolean },
+  ): Promise<void>;
+  close(): Promise<void>;
+}
+
 interface Restored {
   readonly state: StoreState;
   readonly hashes: Map<StoreKey, bigint>;
@@ -204,7 +220,7 @@ function restore(rows: readonly (readonly [Uint8Array, Uint8Array])[]): Restored
 
 /** See the head of this file; made by `openEmbeddedTopologyStore`. */
 export class EmbeddedTopologyStore implements TopologyStore {
-  readonly #database: LevelDatabase;
+  readonly #database: Rows;
   readonly #options: EmbeddedTopologyStoreOptions;
   /** Ahead of the disk by the group in flight; what a job reads from it is told after that group. */
   readonly #table: TopologyTable;
@@ -216,7 +232,7 @@ export class EmbeddedTopologyStore implements TopologyStore {
   #closing = false;
   readonly #listeners = new Set<(commit: StoreCommit) => void>();
 
-  constructor(database: LevelDatabase, restored: Restored, options: EmbeddedTopologyStoreOptions) {
+  constructor(database: Rows, restored: Restored, options: EmbeddedTopologyStoreOptions) {
     this.#database = database;
     this.#options = options;
     this.#table = new TopologyTable(restored.state);

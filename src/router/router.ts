@@ -20,7 +20,7 @@ import { parseAddress } from '../common/wire/address.ts';
 import type { HotReply, StatusReply } from '../common/wire/admin-messages.ts';
 import { checkOwnAddresses } from '../common/wire/advertised.ts';
 import { grpcConnector } from '../common/wire/connections.ts';
-import type { AdminHandler, Connector } from '../common/wire/contract.ts';
+import type { AdminHandler, Connector, Services } from '../common/wire/contract.ts';
 import { makeHello } from '../common/wire/handshake.ts';
 import type { Hello } from '../common/wire/messages.ts';
 import { createServer, type WireServer } from '../common/wire/server.ts';
@@ -34,6 +34,7 @@ import {
   type EmbeddedTopologyStoreOptions,
   isDamage,
   openEmbeddedTopologyStore,
+  volatileTopologyStore,
 } from './embedded-topology-store.ts';
 import { RequestProxy } from './proxy.ts';
 import type { ProxyLimits, ProxyStats } from './proxy-options.ts';
@@ -69,6 +70,18 @@ export interface RouterOptions {
   /** Times of the controller, for tests and experiments. */
   readonly controller?: Partial<Omit<ControllerOptions, 'bootstrap'>>;
   readonly limits?: Partial<ProxyLimits>;
+  readonly surroundings?: RouterSurroundings;
+}
+
+/** What a router inside a test is given in the place of its machine. */
+export interface RouterSurroundings {
+  readonly seed: number;
+  /** Nothing is written to `dataDirectory`. */
+  readonly inMemory: boolean;
+  /** Puts a network in front of what it answers. */
+  intercept(services: Services): Services;
+  /** Told the whole topology, then each change. */
+  onTopology(change: Topology): void;
 }
 
 /** A running router. */
@@ -83,6 +96,8 @@ export interface RunningRouter {
   readonly clusterId: string;
   /** Refuses new requests, lets open ones end for at most `graceMs`, then closes everything. Idempotent. */
   stop(graceMs?: number): Promise<void>;
+  /** The same without a word to anybody. */
+  kill(): Promise<void>;
   /** Resolves when the router has failed and must not go on: the process should exit and be started again. */
   readonly failed: Promise<Error>;
 }
@@ -166,7 +181,7 @@ class RouterShell {
     this.#failed = new Promise((resolve) => {
       this.#fail = resolve;
     });
-    const random = createRandom(randomInt(2 ** 47));
+    const random = createRandom(options.surroundings?.seed ?? randomInt(2 ** 47));
     const controller = new Controller({
       random,
       bootstrap,
@@ -239,6 +254,10 @@ class RouterShell {
         return clusterId();
       },
       stop: (graceMs = limits.DRAIN_MS) => this.stop(graceMs),
+      kill: () => {
+        server.kill();
+        return this.stop(0);
+      },
       failed: this.#failed,
     };
   }
@@ -284,6 +303,12 @@ class RouterShell {
   }
 
   #listen(): Promise<WireServer> {
+    const services = {
+      keyValue: this.#proxy,
+      topology: this.#hub,
+      control: this.#shell,
+      admin: this.#admin(),
+    };
     return createServer({
       listen: this.#options.listen ?? LISTEN_DEFAULT,
       insecure: this.#options.insecure ?? false,
@@ -298,7 +323,7 @@ class RouterShell {
         storeId: this.#store.storeId,
         protocolMax: this.#protocolMax,
       }),
-      services: { keyValue: this.#proxy, topology: this.#hub, control: this.#shell, admin: this.#admin() },
+      services: this.#options.surroundings?.intercept(services) ?? services,
     });
   }
 
@@ -326,6 +351,7 @@ class RouterShell {
     this.#topology = topology;
     this.#proxy.applyTopology(topology);
     this.#hub.broadcast(topology);
+    this.#options.surroundings?.onTopology(topology);
     if (first) this.#announce();
   }
 
@@ -409,11 +435,12 @@ export async function startRouter(options: RouterOptions): Promise<RunningRouter
     options.log ??
     createLog({ process: 'router', ...(options.logLevel === undefined ? {} : { level: options.logLevel }) })
   ).with({ node: options.id ?? 'router' });
-  makeDataDirectory(options.dataDirectory);
   let shell: RouterShell | undefined;
-  const store = await openStore(options.dataDirectory, log, {
-    onFailed: (cause) => shell?.failStop(new FailStop('the topology store cannot be written', cause)),
-  });
+  const store = options.surroundings?.inMemory
+    ? volatileTopologyStore()
+    : await openStore(options.dataDirectory, log, {
+        onFailed: (cause) => shell?.failStop(new FailStop('the topology store cannot be written', cause)),
+      });
   shell = new RouterShell(options, bootstrap, store, log);
   try {
     return await shell.start();
@@ -429,6 +456,7 @@ async function openStore(
   log: Log,
   options: EmbeddedTopologyStoreOptions,
 ): Promise<EmbeddedTopologyStore> {
+  makeDataDirectory(directory);
   const file = 'topology';
   const open = () => openEmbeddedTopologyStore(join(directory, file), options);
   return open().catch((error: unknown) => {

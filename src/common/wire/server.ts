@@ -16,8 +16,6 @@ import {
   type sendUnaryData,
   setLogVerbosity,
 } from '@grpc/grpc-js';
-import { ReflectionService } from '@grpc/reflection';
-import { HealthImplementation } from 'grpc-health-check';
 import { assert, RingkeepError } from '../errors.ts';
 import { toFailure } from '../failure.ts';
 import * as limits from '../limits.ts';
@@ -54,11 +52,12 @@ import type {
   Value,
 } from './messages.ts';
 import { readGates } from './read-gate.ts';
-import { packageDefinition, services as schema } from './schema.ts';
+import { services as schema } from './schema.ts';
 import { serveAttach, serveSubscribe, serveWatch } from './server-pushes.ts';
 import { SessionCall } from './server-session.ts';
 import { overloaded, type StreamHost, type StreamLimits } from './server-stream.ts';
 import { ClientIdPool, serveAdmin, serveUnary, toStatus, type UnaryKind } from './server-unary.ts';
+import { StandardServices } from './standard-services.ts';
 
 export type { StreamLimits } from './server-stream.ts';
 
@@ -93,10 +92,9 @@ export interface WireServer {
    * stream and closes the port. Resolves when all is closed. Idempotent.
    */
   stop(graceMs: number): Promise<void>;
+  /** Closes the port and breaks all connections without a word, as the end of a process does. */
+  kill(): void;
 }
-
-/** Takes longer to make than all the rest of a server, and has no state: one for all servers of a process. */
-let reflection: ReflectionService | undefined;
 
 const SERVER_OPTIONS: ChannelOptions = {
   'grpc.max_send_message_length': limits.MESSAGE_BYTES_MAX,
@@ -131,7 +129,7 @@ class GrpcServer implements WireServer, StreamHost {
   readonly limits: StreamLimits;
   readonly identity: () => ServerIdentity;
   readonly #server: Server;
-  readonly #health = new HealthImplementation({ '': 'NOT_SERVING' });
+  readonly #standard: StandardServices;
   readonly #sessions = new Set<SessionCall>();
   readonly #pushes = new Set<StreamEnd>();
   readonly #pool = new ClientIdPool();
@@ -153,9 +151,7 @@ class GrpcServer implements WireServer, StreamHost {
       for (const session of this.#sessions) session.resume();
     }, limits.SHARE_PERIOD_MS);
     this.#server = new Server({ ...SERVER_OPTIONS, interceptors: [readGates()] });
-    this.#health.addToServer(this.#server);
-    reflection ??= new ReflectionService(packageDefinition);
-    reflection.addToServer(this.#server);
+    this.#standard = new StandardServices(this.#server);
     this.#addServices(options.services);
   }
 
@@ -192,7 +188,7 @@ class GrpcServer implements WireServer, StreamHost {
   }
 
   setServing(serving: boolean): void {
-    this.#health.setStatus('', serving && this.#stopping === undefined ? 'SERVING' : 'NOT_SERVING');
+    this.#standard.setServing(serving && this.#stopping === undefined);
   }
 
   stats(): ServerStats {
@@ -212,8 +208,7 @@ class GrpcServer implements WireServer, StreamHost {
         else reject(error);
       });
     }).catch(async (error: unknown) => {
-      clearInterval(this.#shareTimer);
-      this.#server.forceShutdown();
+      this.kill();
       throw await explainBind(listen, error);
     });
     this.#address = { host: listen.host, port };
@@ -224,8 +219,14 @@ class GrpcServer implements WireServer, StreamHost {
     return this.#stopping;
   }
 
+  kill(): void {
+    this.#stopping ??= Promise.resolve();
+    clearInterval(this.#shareTimer);
+    this.#server.forceShutdown();
+  }
+
   async #stop(graceMs: number): Promise<void> {
-    this.#health.setStatus('', 'NOT_SERVING');
+    this.#standard.setServing(false);
     const deadline = performance.now() + graceMs;
     for (const session of this.#sessions) session.goaway();
     // Clients leave by themselves. Those that stay are ended when nothing of theirs has moved for a moment.

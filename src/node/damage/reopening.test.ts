@@ -14,6 +14,7 @@ function scripted(damages: Error[], hasMended: boolean) {
     if (damage === undefined) throw new Error('no further opening');
     return {
       ...{ id, address: '', clientAddress: '', httpAddress: null, listen: 'its port', hasMended },
+      kill: async () => {},
       stop: async () => void steps.push('stop'),
       failed: new Promise(() => {}),
       damaged: Promise.resolve(damage),

@@ -16,6 +16,8 @@ export interface RunningNode {
   readonly httpAddress: string | null;
   /** Hands leaderships over, at most for `graceMs`, then closes everything. Idempotent. */
   stop(graceMs?: number): Promise<void>;
+  /** Falls silent at once, as a process that dies; resolves when its files are closed. */
+  kill(): Promise<void>;
   /** Resolves when the node has failed and must not go on: the process should exit and recover. */
   readonly failed: Promise<Error>;
 }
@@ -66,10 +68,11 @@ export async function keepOpen(options: NodeOptions, open: Open): Promise<Runnin
     };
     watch();
   });
-  const stop = async (graceMs = DRAIN_MS): Promise<void> => {
+  const last = async (): Promise<Opening> => {
     stopping.abort();
     await reopening;
-    await node.stop(graceMs);
+    return node;
   };
-  return { id, address, clientAddress, httpAddress, failed, stop };
+  const stop = async (graceMs = DRAIN_MS) => (await last()).stop(graceMs);
+  return { id, address, clientAddress, httpAddress, failed, stop, kill: async () => (await last()).kill() };
 }

@@ -13,7 +13,7 @@ import type { MachineState } from '../core/machine.ts';
 import { blankState, replaySessions } from '../core/replica-set.ts';
 import { SaltSets } from '../core/salt-sets.ts';
 import { type SessionLimits, Sessions } from '../core/sessions.ts';
-import type { LevelStore } from '../level-store.ts';
+import type { NodeStore } from '../level-store.ts';
 import { keyAfter, overlap, type RowRange, type StoreRow, type StoreWrite } from '../store.ts';
 import type { RecoveredReplica, ReplicaMeta, WalEntry } from '../wal/types.ts';
 import { Doubts } from './doubts.ts';
@@ -25,7 +25,7 @@ const UNKNOWN_ENTRIES = 2 ** 32;
 
 /** What is left of a replica. */
 export interface Remains extends RecoveredReplica {
-  readonly store: LevelStore;
+  readonly store: NodeStore;
   /** Where the store has lost rows. */
   readonly lost: readonly RowRange[];
   /** Where its log really ended; null: not known. */
@@ -35,7 +35,7 @@ export interface Remains extends RecoveredReplica {
 }
 
 /** Returns how far the store says that it has applied a replica's log; 0 if it does not. */
-export function storedIndex(store: LevelStore, { partition, meta }: RecoveredReplica): number {
+export function storedIndex(store: NodeStore, { partition, meta }: RecoveredReplica): number {
   const bytes = store.getSync(layout.storeKey(partition, meta.generation, layout.TABLE_META, NO_BYTES));
   return (bytes && unlessBad(() => layout.decodeApplied(layout.openRow(NO_BYTES, bytes)).index)) ?? 0;
 }

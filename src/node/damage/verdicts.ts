@@ -10,7 +10,7 @@ import { generationOf, storeRange } from '../core/layout.ts';
 import { GENERATIONS_PER_BOOT } from '../core/node-core.ts';
 import { blankMeta } from '../core/replica-set.ts';
 import { sessionLimits } from '../core/sessions.ts';
-import type { LevelStore } from '../level-store.ts';
+import type { NodeStore } from '../level-store.ts';
 import { overlap, type RowRange } from '../store.ts';
 import type { RecoveredReplica, ReplicaMeta, WalAppend } from '../wal/types.ts';
 import type { OpenedWal } from '../wal/wal.ts';
@@ -35,7 +35,7 @@ export interface Verdict {
 /** What a start has found. */
 export interface Found {
   readonly options: NodeCoreOptions;
-  readonly store: LevelStore;
+  readonly store: NodeStore;
   readonly lost: readonly RowRange[];
   readonly opened: OpenedWal;
   readonly topology: Topology | null;

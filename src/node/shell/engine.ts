@@ -29,12 +29,14 @@ export class Engine {
   readonly core: NodeCore;
   private readonly store: Store;
   private readonly outputs: EngineOutputs;
+  private readonly wall: () => number;
   private wal: Wal | null = null;
   private scheduled = false;
   private stopped = false;
   private tickedAt = performance.now();
 
-  constructor(core: NodeCore, store: Store, outputs: EngineOutputs) {
+  constructor(core: NodeCore, store: Store, outputs: EngineOutputs, wall = Date.now) {
+    this.wall = wall;
     this.core = core;
     this.store = store;
     this.outputs = outputs;
@@ -49,7 +51,7 @@ export class Engine {
   run(event: (core: NodeCore) => void): void {
     if (this.stopped) return;
     try {
-      this.core.advance(performance.now(), Date.now());
+      this.core.advance(performance.now(), this.wall());
       event(this.core);
     } catch (error) {
       return this.fail(error);

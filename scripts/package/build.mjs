@@ -1,0 +1,95 @@
+/**
+ * Makes what the package exports, in dist/package, of what the compiler has left in dist. It is one CommonJS build that contains
+ * grpc-js; ES modules and their types only name its exports, so each class is there once however it is loaded.
+ */
+import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { build } from 'rolldown';
+
+const DIST = join(import.meta.dirname, '../../dist');
+const OUT = join(DIST, 'package');
+/** As deep as dist/common/wire, from where the schema is found. */
+const CJS = join(OUT, 'cjs');
+const REAL_TIME = join(import.meta.dirname, 'real-time.mjs');
+const ENTRIES = ['client', 'keyv', 'level', 'testing'];
+const TIMERS = ['Timeout', 'Interval', 'Immediate'].flatMap((kind) => [`set${kind}`, `clear${kind}`]);
+/** What a cluster in memory does without, with the names that are imported: loaded at their first use. */
+const LAZY = {
+  level: ['Level'],
+  pino: ['pino'],
+  'prom-client': ['collectDefaultMetrics', 'Counter', 'Gauge', 'Histogram', 'Registry'],
+  snappy: ['uncompressSync'],
+};
+
+const STAND_INS = {
+  'node:timers/promises': `export { delay as setTimeout, nextTurn as setImmediate } from ${JSON.stringify(REAL_TIME)};`,
+};
+for (const [library, names] of Object.entries(LAZY)) {
+  const getters = names.map((name) => `get ${name}() { return require('${library}').${name}; }`);
+  STAND_INS[library] = `module.exports = { ${getters} };`;
+}
+
+const standIns = {
+  name: 'stand-ins',
+  resolveId(id, importer) {
+    if (!Object.hasOwn(STAND_INS, id)) return null;
+    return importer.startsWith(DIST) ? `\0stand-in:${id}` : { id, external: true };
+  },
+  load: (id) => (id.startsWith('\0stand-in:') ? STAND_INS[id.slice('\0stand-in:'.length)] : null),
+};
+
+/** Copies a declaration and those that it names. */
+function copyTypes(file, copied) {
+  if (copied.has(file)) return;
+  copied.add(file);
+  cpSync(join(DIST, file), join(CJS, 'types', file));
+  for (const [, path] of readFileSync(join(DIST, file), 'utf8').matchAll(
+    /(?:from |import\()['"](\.[^'"]+)\.ts['"]/g,
+  ))
+    copyTypes(join(dirname(file), `${path}.d.ts`), copied);
+}
+
+function licensesOf(chunks) {
+  const files = chunks.flatMap(({ moduleIds }) => moduleIds);
+  const folders = new Set(files.flatMap((file) => /^.*\/node_modules\/(?:@[^/]+\/)?[^/]+/.exec(file) ?? []));
+  return [...folders]
+    .filter((folder) => !DIST.startsWith(folder))
+    .sort()
+    .map((folder) => {
+      const { name, version } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'));
+      const license = readdirSync(folder).find((file) => /^licen[cs]e/i.test(file));
+      return `${name} ${version}\n\n${readFileSync(join(folder, license), 'utf8')}`;
+    });
+}
+
+rmSync(OUT, { recursive: true, force: true });
+const { output } = await build({
+  input: Object.fromEntries(ENTRIES.map((name) => [name, join(DIST, name, 'index.js')])),
+  platform: 'node',
+  external: [/^@node-rs\//, 'abstract-level', 'msgpackr'],
+  plugins: [standIns],
+  checks: { pluginTimings: false },
+  transform: {
+    inject: {
+      ...Object.fromEntries(
+        [...TIMERS, 'queueMicrotask', 'performance'].map((name) => [name, [REAL_TIME, name]]),
+      ),
+      Date: [REAL_TIME, 'RealDate'],
+      'process.nextTick': [REAL_TIME, 'nextTick'],
+      'process.hrtime': [REAL_TIME, 'hrtime'],
+    },
+  },
+  output: { dir: CJS, format: 'cjs', strict: true, comments: false, chunkFileNames: 'shared-[name].js' },
+});
+writeFileSync(join(CJS, 'package.json'), '{ "type": "commonjs" }\n');
+writeFileSync(join(OUT, 'LICENSES.txt'), licensesOf(output).join('\n\n'));
+const copied = new Set();
+for (const { name, exports } of output.filter(({ isEntry }) => isEntry)) {
+  copyTypes(`${name}/index.d.ts`, copied);
+  const names = exports.join(', ');
+  writeFileSync(
+    join(OUT, `${name}.js`),
+    `import all from './cjs/${name}.js';\nexport const { ${names} } = all;\n`,
+  );
+  writeFileSync(join(OUT, `${name}.d.ts`), `export * from './cjs/types/${name}/index.js';\n`);
+}

@@ -1,0 +1,31 @@
+/**
+ * The time by which leases, locks and what is cached grow old. It is the process's, unless the cluster runs in this process, inside a
+ * test that steers it. Deadlines of requests never go by it.
+ */
+
+export interface LeaseClock {
+  /** How often it has leapt: what was read before says nothing of now. */
+  readonly leaps: number;
+  /** Monotonic ms. */
+  now(): number;
+  /** Runs something once, and keeps no process alive for it. The function that it returns prevents that. */
+  after(ms: number, run: () => void | Promise<void>): () => void;
+}
+
+/** The process's. */
+export const processLeaseClock: LeaseClock = {
+  leaps: 0,
+  now: () => performance.now(),
+  after: (ms, run) => {
+    const timer = setTimeout(run, Math.max(0, ms)).unref();
+    return () => clearTimeout(timer);
+  },
+};
+
+/** Of the clusters in this process, by each of their addresses. */
+export const steeredClocks = new Map<string, LeaseClock>();
+
+/** Returns the clock of the cluster at these addresses. */
+export function leaseClockAt(endpoints: readonly string[]): LeaseClock {
+  return steeredClocks.get(endpoints[0]!) ?? processLeaseClock;
+}

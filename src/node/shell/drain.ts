@@ -1,0 +1,36 @@
+/** What a node does before it stops in good order: its leaderships go to others, and who waits is answered. */
+import { setTimeout as delay } from 'node:timers/promises';
+import type { NodeCore } from '../core/node-core.ts';
+import type { ControllerLinks } from './controllers.ts';
+import type { Engine } from './engine.ts';
+
+const POLL_MS = 20;
+/** Longest wait for commits and answers at the end, also when the grace was used up by waiting for a successor. */
+const SETTLE_MS = 500;
+
+/**
+ * Whether a partition that was `led` here, since this was first asked, has no leader elsewhere yet. Not leading any more
+ * is not enough: the controller still needs the answer to its Seal, or the hand-over becomes a failover.
+ */
+function handsOver(core: NodeCore, led: Set<number>): boolean {
+  const { nodeId, boot } = core.options;
+  for (const { partition, leader, voters } of core.topology()?.records ?? []) {
+    const here = leader?.node === nodeId && leader.boot === boot;
+    if (here && voters.some(({ node }) => node !== nodeId)) led.add(partition);
+    else if (leader !== null && !here) led.delete(partition);
+  }
+  return led.size > 0 || core.handOverCount() > 0;
+}
+
+/** Hands over until the wall time `until` at most. */
+export async function drain(engine: Engine, controllers: ControllerLinks, until: number): Promise<void> {
+  const { core } = engine;
+  engine.run(() => core.drain());
+  controllers.heartbeat();
+  const led = new Set<number>();
+  while (handsOver(core, led) && controllers.attached && Date.now() < until) await delay(POLL_MS);
+  // What nobody has taken over (no controller, no other voter): let it commit, and answer those who wait.
+  engine.run(() => core.pauseLeaderships());
+  const settleUntil = Date.now() + SETTLE_MS;
+  while (!core.settled && Date.now() < settleUntil) await delay(POLL_MS);
+}

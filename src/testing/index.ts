@@ -1,0 +1,32 @@
+/**
+ * A real cluster inside a test, with faults and time to order: {@link startCluster}. Recipes are in docs/TESTING.md.
+ *
+ * @module ringkeep/testing
+ */
+/// <reference types="node" preserve="true" />
+import type { ClusterOptions, TestCluster } from './api.ts';
+import { LocalCluster } from './cluster.ts';
+import { checkOptions } from './options.ts';
+
+/**
+ * Starts a router and its nodes in this process, on free ports of the loopback; resolves when every partition takes writes.
+ * Rejects with RingkeepError INVALID_ARGUMENT for a bad option.
+ *
+ * @example
+ * import { startCluster } from 'ringkeep/testing';
+ *
+ * await using cluster = await startCluster({ nodes: 3 });
+ * const db = cluster.connect();
+ * await cluster.leaderOf('a').kill();
+ * await db.put('a', 1);
+ */
+export async function startCluster(options: ClusterOptions = {}): Promise<TestCluster> {
+  const origin: { stack?: string } = {};
+  Error.captureStackTrace(origin, startCluster);
+  const cluster = new LocalCluster(checkOptions(options), origin);
+  await cluster.start();
+  return cluster;
+}
+
+export { RingkeepError } from '../common/errors.ts';
+export type { ClusterOptions, TestCluster, TestNode } from './api.ts';

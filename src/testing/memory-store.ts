@@ -1,0 +1,125 @@
+/** A node's store without files. It keeps the contract of `Store`; what was not synced is gone when it is opened again, as in LevelDB's. */
+import { createRequire } from 'node:module';
+import { toLatin1 } from '../common/bytes.ts';
+import type { Callback } from '../common/disk.ts';
+import type { LevelStoreFigures, NodeStore } from '../node/level-store.ts';
+import { closedError } from '../node/range-removal.ts';
+import { BatchTimes } from '../node/storage-figures.ts';
+import type { Page, PageRange, StoreRow, StoreView, StoreWrite } from '../node/store.ts';
+
+// Loaders do not agree on what its default export is.
+const { default: BTree, simpleComparator }: typeof import('sorted-btree') = createRequire(
+  import.meta.url,
+)('sorted-btree');
+
+/** By key, as latin1. A clone shares what is unchanged. */
+type Rows = InstanceType<typeof BTree<string, StoreRow>>;
+
+function pageOf(all: Rows, range: PageRange): Page {
+  const [from, to] = [toLatin1(range.from), toLatin1(range.to)];
+  const rows: StoreRow[] = [];
+  let bytes = 0;
+  for (const [name, row] of range.reverse ? all.entriesReversed(to, [], true) : all.entries(from, [])) {
+    if (name < from || name >= to) break;
+    if (rows.length === range.rowsMax || (rows.length > 0 && bytes >= range.bytesMax))
+      return { rows, more: true };
+    rows.push(row);
+    bytes += row.key.length + row.value.length;
+  }
+  return { rows, more: false };
+}
+
+export class MemoryStore implements NodeStore {
+  readonly checked = { tables: 0, ms: 0, mended: [], lost: [] };
+  readonly clearing = 0;
+  readonly #rows: Rows;
+  #synced: Rows;
+  readonly #batches = new BatchTimes();
+  #isOpen = true;
+
+  /** Empty, or with what an earlier one has synced. */
+  constructor(before?: MemoryStore) {
+    this.#synced =
+      before === undefined ? new BTree<string, StoreRow>(undefined, simpleComparator) : before.#synced;
+    this.#rows = this.#synced.clone();
+  }
+
+  write(batch: readonly StoreWrite[], done: Callback): void {
+    this.#answer(done, () => {
+      let bytes = 0;
+      for (const { key, value } of batch) {
+        bytes += key.length + (value?.length ?? 0);
+        if (value === null) this.#rows.delete(toLatin1(key));
+        else this.#rows.set(toLatin1(key), { key: Buffer.from(key), value: Buffer.from(value) });
+      }
+      this.#batches.add(bytes, 0);
+    });
+  }
+
+  get(key: Uint8Array, done: Callback<Uint8Array | undefined>): void {
+    this.#answer(done, () => this.getSync(key));
+  }
+
+  getSync(key: Uint8Array): Uint8Array | undefined {
+    return this.#rows.get(toLatin1(key))?.value;
+  }
+
+  getMany(keys: readonly Uint8Array[], done: Callback<(Uint8Array | undefined)[]>): void {
+    this.#answer(done, () => keys.map((key) => this.getSync(key)));
+  }
+
+  openView(done: Callback<StoreView>): void {
+    this.#answer<StoreView>(done, () => {
+      const rows = this.#rows.clone();
+      let isOpen = true;
+      return {
+        read: (range, read) => this.#answer(read, () => pageOf(rows, range), isOpen),
+        close: () => {
+          isOpen = false;
+        },
+      };
+    });
+  }
+
+  clear(from: Uint8Array, to: Uint8Array, done: Callback): void {
+    this.#answer(done, () => void this.#rows.deleteRange(toLatin1(from), toLatin1(to), false));
+  }
+
+  sync(done: Callback): void {
+    this.#answer(done, () => {
+      this.#synced = this.#rows.clone();
+    });
+  }
+
+  /** Without a sync: the next start replays the WAL. */
+  close(done: Callback): void {
+    this.#answer(done, () => {
+      this.#isOpen = false;
+    });
+  }
+
+  async page(range: PageRange): Promise<Page> {
+    return pageOf(this.#rows, range);
+  }
+
+  async sizeOf(from: Uint8Array, to: Uint8Array): Promise<number> {
+    let bytes = 0;
+    this.#rows.forRange(toLatin1(from), toLatin1(to), false, (name, { value }) => {
+      bytes += name.length + value.length;
+    });
+    return bytes;
+  }
+
+  /** Nothing is ever lost. */
+  async forgetLost(): Promise<void> {}
+
+  stats(): LevelStoreFigures {
+    const tables = { level0Files: 0, tableBytes: 0, deepestBytes: 0, tableBytesWritten: 0 };
+    return { ...tables, ...this.#batches.figures, queuedBytes: 0 };
+  }
+
+  #answer<T>(done: Callback<T>, work: () => T, isAllowed = true): void {
+    if (this.#isOpen && isAllowed) process.nextTick(done, null, work());
+    else process.nextTick(done, closedError());
+  }
+}

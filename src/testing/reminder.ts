@@ -1,0 +1,73 @@
+/**
+ * Tells of a cluster that was not closed. Runners end in three ways: they exit, they are ended by a signal, or they wait for ever for
+ * the cluster's ports, which shows only in that nobody uses it.
+ */
+import { writeSync } from 'node:fs';
+import { runInThisContext } from 'node:vm';
+
+const UNUSED_MS = 5_000;
+const SIGNALS = ['SIGTERM', 'SIGINT'] as const;
+/** Jest gives tests a copy, which hears nothing. */
+const realProcess: NodeJS.Process = runInThisContext('process');
+const open = new Set<Reminder>();
+
+function abandonAll(): void {
+  for (const reminder of open) reminder.abandon();
+}
+
+function onSignal(signal: NodeJS.Signals): void {
+  // Whoever else listens decides whether the process ends. Under Jest, each file of tests has a copy of this module.
+  if (realProcess.listeners(signal).some((listener) => !('ofRingkeep' in listener))) return;
+  abandonAll();
+  realProcess.kill(realProcess.pid, signal);
+}
+onSignal.ofRingkeep = true;
+
+function listen(how: 'prependListener' | 'off'): void {
+  const events: NodeJS.EventEmitter = realProcess;
+  events[how]('exit', abandonAll);
+  for (const signal of SIGNALS) events[how](signal, onSignal);
+}
+
+export class Reminder {
+  readonly #describe: () => string;
+  readonly #removeFiles: () => void;
+  readonly #timer: NodeJS.Timeout;
+
+  constructor(describe: () => string, removeFiles: () => void) {
+    this.#describe = describe;
+    this.#removeFiles = removeFiles;
+    this.#timer = setTimeout(() => {
+      clearTimeout(this.#timer);
+      this.#tell(`is still open, and was not used for ${UNUSED_MS / 1_000} s`);
+    }, UNUSED_MS).unref();
+    if (open.add(this).size === 1) listen('prependListener');
+  }
+
+  used(): void {
+    this.#timer.refresh();
+  }
+
+  closed(): void {
+    clearTimeout(this.#timer);
+    if (open.delete(this) && open.size === 0) listen('off');
+  }
+
+  /** The process ends. */
+  abandon(): void {
+    this.closed();
+    this.#removeFiles();
+    this.#tell('is still open at the end of the process');
+  }
+
+  #tell(what: string): void {
+    try {
+      writeSync(
+        2,
+        `ringkeep/testing: a cluster ${what}; is \`await cluster.close()\` missing?\n${this.#describe()}\n`,
+      );
+    } catch {
+      // Nobody reads it any more.
+    }
+  }
+}

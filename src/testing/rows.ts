@@ -1,0 +1,77 @@
+/**
+ * Looks into a partition at its leader, and empties it there: by deletions in its log, which followers, watches and later leaders
+ * take like any other. Everything is asked again and again until it is done, since a leadership may end at any time.
+ */
+import { randomBytes } from 'node:crypto';
+import { NO_BYTES } from '../common/bytes.ts';
+import { BATCH_OPERATIONS_MAX, CLIENT_ID_BYTES, MESSAGE_BYTES_TARGET } from '../common/limits.ts';
+import { type Command, NO_CONDITION } from '../node/core/entry.ts';
+import * as layout from '../node/core/layout.ts';
+import { isSubKey } from '../node/core/sub-rows.ts';
+import { keyAfter, type Page, type PageRange } from '../node/store.ts';
+import type { Led } from './overview.ts';
+
+const PAGE = { rowsMax: BATCH_OPERATIONS_MAX, bytesMax: 4 * MESSAGE_BYTES_TARGET };
+
+/** Reads a page of the decided state. */
+function read({ engine, leadership }: Led, range: PageRange): Promise<Page> {
+  return new Promise((resolve, reject) => {
+    engine.run(() =>
+      leadership.replica.machine.openView(false, (failure, _mark, view) => {
+        if (view === undefined) return reject(failure);
+        view.read(range, (error, page) => {
+          view.close();
+          if (page === undefined) reject(error);
+          else resolve(page);
+        });
+      }),
+    );
+  });
+}
+
+function isDecided({ leadership: { replica } }: Led, index: number): boolean {
+  return replica.machine.decidedIndex >= index;
+}
+
+/** Whether values are left whose time had come at `time`. */
+export async function hasDue(led: Led, time: number): Promise<boolean> {
+  const { partition, generation } = led.leadership.replica.machine;
+  const bound = (at: number) =>
+    layout.storeKey(partition, generation, layout.TABLE_EXPIRIES, layout.expiryRow(at, NO_BYTES));
+  return (await read(led, { from: bound(0), to: bound(time + 1), bytesMax: 1 })).rows.length > 0;
+}
+
+export class Eraser {
+  readonly #client = randomBytes(CLIENT_ID_BYTES).toString('latin1');
+  #sequence = 0;
+
+  /** Empties a partition that has no salted keys. Yields what it waits for; it must not go on once the leadership has ended. */
+  async *empty(led: Led, decidedByAll: () => number): AsyncGenerator<string, void> {
+    const { log, machine, partition } = led.leadership.replica;
+    // Writes at `leader` are acknowledged before they are decided.
+    let last = log.lastIndex;
+    while (!isDecided(led, last)) yield 'earlier writes are not committed';
+    const range = layout.storeRange(partition, machine.generation, layout.TABLE_VALUES);
+    for (let from: Uint8Array | null = range.from; from !== null; ) {
+      const { rows, more }: Page = await read(led, { ...PAGE, from, to: range.to });
+      yield 'keys are left';
+      const keys = rows.map(({ key }) => key.subarray(range.from.length)).filter((key) => !isSubKey(key));
+      const items = keys.map((key) => ({ kind: 'delete', key, condition: NO_CONDITION }) as const);
+      if (items.length > 0) last = this.#append(led, { kind: 'batch', items });
+      while (!isDecided(led, last)) yield 'the deletions are not committed';
+      from = more ? keyAfter(rows.at(-1)!.key) : null;
+    }
+    // Followers answer stale reads, and hear of a commit with the next entry.
+    if (decidedByAll() < last) this.#append(led, { kind: 'tick' });
+    while (decidedByAll() < last) yield 'a follower is behind';
+  }
+
+  #append({ engine, leadership: { writes, replica } }: Led, command: Command): number {
+    const sequence = ++this.#sequence;
+    engine.run(() => {
+      const id = { client: this.#client, sequence, lowWater: sequence, sessionTime: writes.clock };
+      writes.append('quorum', command.kind === 'tick' ? null : id, command);
+    });
+    return replica.log.lastIndex;
+  }
+}
