@@ -19,13 +19,17 @@ function tell(what: string, times: readonly number[], boundMs: number | null): v
   const isMissed = boundMs !== null && median > boundMs;
   if (isMissed) process.exitCode = 1;
   const bound = boundMs === null ? '' : `, bound ${boundMs}${isMissed ? ': MISSED' : ''}`;
-  process.stdout.write(`${what.padEnd(48)}${median.toFixed(1).padStart(6)} ms  (slowest ${sorted.at(-1)!.toFixed(0)}${bound})\n`);
+  process.stdout.write(
+    `${what.padEnd(48)}${median.toFixed(1).padStart(6)} ms  (slowest ${sorted.at(-1)!.toFixed(0)}${bound})\n`,
+  );
 }
 
 async function measureImport(): Promise<void> {
-  const run = (...args: string[]) => msOf(() => execFileSync(process.execPath, args, { cwd: import.meta.dirname }));
+  const run = (...args: string[]) =>
+    msOf(() => execFileSync(process.execPath, args, { cwd: import.meta.dirname }));
   const times: number[] = [];
-  while (times.length < RUNS) times.push((await run('--input-type=module', '-e', `import '${ENTRY}'`)) - (await run('-e', '0')));
+  while (times.length < RUNS)
+    times.push((await run('--input-type=module', '-e', `import '${ENTRY}'`)) - (await run('-e', '0')));
   tell('import, beyond `node -e 0`', times, 250);
 }
 
@@ -49,5 +53,6 @@ async function measureCluster(nodes: number, storage: 'memory' | 'disk'): Promis
   tell(`${name}: close()`, times.close, bound(50));
 }
 
-for (const storage of ['memory', 'disk'] as const) for (const nodes of [1, 3]) await measureCluster(nodes, storage);
+for (const storage of ['memory', 'disk'] as const)
+  for (const nodes of [1, 3]) await measureCluster(nodes, storage);
 await measureImport();

@@ -79,7 +79,20 @@ const { output } = await build({
       'process.hrtime': [REAL_TIME, 'hrtime'],
     },
   },
-  output: { dir: CJS, format: 'cjs', strict: true, comments: false, chunkFileNames: 'shared-[name].js' },
+  output: {
+    dir: CJS,
+    format: 'cjs',
+    strict: true,
+    comments: false,
+    chunkFileNames: '[name].js',
+    // Node reads through a file that an ES module imports, slowly, for its exports: entries are kept small.
+    codeSplitting: {
+      groups: [
+        { name: 'sdk', test: (id) => id.startsWith(join(DIST, 'client')) },
+        { name: 'servers', test: (id) => id.startsWith(join(DIST, 'testing')) },
+      ],
+    },
+  },
 });
 writeFileSync(join(CJS, 'package.json'), '{ "type": "commonjs" }\n');
 writeFileSync(join(OUT, 'LICENSES.txt'), licensesOf(output).join('\n\n'));

@@ -8,9 +8,9 @@ import { BatchTimes } from '../node/storage-figures.ts';
 import type { Page, PageRange, StoreRow, StoreView, StoreWrite } from '../node/store.ts';
 
 // Loaders do not agree on what its default export is.
-const { default: BTree, simpleComparator }: typeof import('sorted-btree') = createRequire(
-  import.meta.url,
-)('sorted-btree');
+const { default: BTree, simpleComparator }: typeof import('sorted-btree') = createRequire(import.meta.url)(
+  'sorted-btree',
+);
 
 /** By key, as latin1. A clone shares what is unchanged. */
 type Rows = InstanceType<typeof BTree<string, StoreRow>>;

@@ -38,6 +38,8 @@ export class Reminder {
     this.#describe = describe;
     this.#removeFiles = removeFiles;
     this.#timer = setTimeout(() => {
+      // The test waits for a program of its own.
+      if (realProcess.getActiveResourcesInfo().includes('ProcessWrap')) return this.used();
       clearTimeout(this.#timer);
       this.#tell(`is still open, and was not used for ${UNUSED_MS / 1_000} s`);
     }, UNUSED_MS).unref();

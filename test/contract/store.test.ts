@@ -1,5 +1,5 @@
 /**
- * The contract of `Store`, run on LevelDB and on the simulator's store, and the faults of the simulated one.
+ * The contract of `Store`, run on LevelDB, in memory and on the simulator's store, and the faults of the simulated one.
  * What a crash leaves of the real one is in `level-store.test.ts`.
  */
 import { join } from 'node:path';
@@ -8,6 +8,7 @@ import { DiskError } from '../../src/common/disk.ts';
 import { NodeDisk } from '../../src/common/node-disk.ts';
 import { openLevelStore } from '../../src/node/level-store.ts';
 import type { Page, PageRange, Store, StoreRow, StoreView } from '../../src/node/store.ts';
+import { MemoryStore } from '../../src/testing/memory-store.ts';
 import { SimStore } from '../sim/sim-store.ts';
 import { call, selfRunningWorld, temporaryDirectory } from './callbacks.ts';
 
@@ -68,7 +69,20 @@ function simSubject(seed: number): Subject {
   return subject;
 }
 
+function memorySubject(before?: MemoryStore): Subject {
+  const store = new MemoryStore(before);
+  return {
+    store,
+    reopen: async () => {
+      await call<void>((done) => store.sync(done));
+      await call<void>((done) => store.close(done));
+      return memorySubject(store);
+    },
+  };
+}
+
 describe.each([
+  { name: 'MemoryStore', open: async () => memorySubject() },
   { name: 'LevelStore', open: openLevelSubject },
   { name: 'SimStore, seed 1', open: async () => simSubject(1) },
   { name: 'SimStore, seed 2', open: async () => simSubject(2) },

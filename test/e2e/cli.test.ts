@@ -7,9 +7,8 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { ShownStatus } from '../../src/cli/status.ts';
+import { eventually, type OperatedCluster, sharedCluster } from '../support/cluster.ts';
 import { type CommandResult, runCommand } from '../support/command.ts';
-import { eventually } from '../support/processes.ts';
-import { cleanUp, startUp, type UpCluster } from '../support/up-cluster.ts';
 
 const PROGRAM = fileURLToPath(new URL('../../bin/ringkeep.js', import.meta.url));
 const PARTITIONS = 8;
@@ -18,13 +17,13 @@ const RECORDS = 3_000;
 const NOWHERE = 'ringkeep://127.0.0.1:1';
 
 const root = mkdtempSync(join(tmpdir(), 'ringkeep-test-'));
-let cluster: UpCluster;
+let cluster: OperatedCluster;
 
 beforeAll(async () => {
-  cluster = await startUp(['--ephemeral', '--partitions', `${PARTITIONS}`]);
+  cluster = await sharedCluster({ partitions: PARTITIONS, storage: 'disk' });
 }, 120_000);
 afterAll(async () => {
-  await cleanUp();
+  await cluster.close();
   rmSync(root, { recursive: true, force: true });
 });
 
@@ -214,7 +213,7 @@ describe('status', () => {
     expect(
       status.nodes.map(({ id, address, pid, alive, reason }) => ({ id, address, pid, alive, reason })),
     ).toEqual(
-      cluster.ready.nodes.map(({ id, address, pid }) => ({ id, address, pid, alive: true, reason: '' })),
+      cluster.nodes.map(({ id, address }) => ({ id, address, pid: process.pid, alive: true, reason: '' })),
     );
     expect(status.nodes.every(({ diskBytes }) => diskBytes > 0)).toBe(true);
     expect(status.partitions.map(({ partition }) => partition)).toEqual([...Array(PARTITIONS).keys()]);
@@ -315,7 +314,7 @@ describe('import and export', () => {
     const flags = ['--key', 'id', '--keyspace', 'resumed', '--resume', checkpoint, '--json'];
     const text = `${lines.join('\n')}\n`;
     const half = text.slice(0, text.indexOf('\n', text.length / 2) + 1);
-    const env = { ...process.env, RINGKEEP_URL: cluster.ready.url };
+    const env = { ...process.env, RINGKEEP_URL: cluster.url };
     const first = spawn(process.execPath, [PROGRAM, 'import', '-', ...flags], { env, stdio: 'pipe' });
     const ended = new Promise<number | null>((resolve) => first.on('close', resolve));
     // Its input stays open: it can only be ended by the signal.
@@ -364,7 +363,7 @@ describe('import and export', () => {
     const { status, stderr } = await run(['export', target, '--json']);
     expect(status).toBe(1);
     expect(JSON.parse(stderr)).toMatchObject({ error: { code: 'ENOENT' } });
-    const env = { ...process.env, RINGKEEP_URL: cluster.ready.url };
+    const env = { ...process.env, RINGKEEP_URL: cluster.url };
     const child = spawn(process.execPath, [PROGRAM, 'export', '--keyspace', 'records'], {
       env,
       stdio: 'pipe',
@@ -381,7 +380,7 @@ describe('import and export', () => {
 
 describe('waldump', () => {
   it('prints the records of a running node’s log, those of one partition if asked', async () => {
-    const data = cluster.node('n1').data;
+    const data = cluster.node('n1').directory!;
     const { stdout } = await cluster.run(['waldump', data, '--partition', '3', '--json']);
     const records = stdout
       .trim()

@@ -4,6 +4,7 @@
  */
 import { expect, it } from 'vitest';
 import { connect, type Receipt, type RingkeepClient } from '../../src/client/index.ts';
+import { openCluster } from '../support/cluster.ts';
 import { runCommand } from '../support/command.ts';
 import { eventually, type ProcessCluster, startCluster } from '../support/processes.ts';
 
@@ -75,7 +76,7 @@ it('a default holds for every client that names no level, and a call may name an
 });
 
 it('what makes no sense is refused', async () => {
-  const cluster = await startCluster({ partitions: 1, nodes: 1 });
+  const cluster = await openCluster({ partitions: 1, nodes: 1 });
   const run = (...args: string[]) => runCommand(['ack', ...args, '--url', cluster.url]);
   expect((await run('most')).status).toBe(2);
   expect((await run('--unset')).status).toBe(2);

@@ -11,9 +11,12 @@ import type { MovesDocument } from '../../bench/moves/document.ts';
 import type { ShownMoves } from '../../src/cli/shown-moves.ts';
 import type { ShownStatus } from '../../src/cli/status.ts';
 import { connect } from '../../src/client/index.ts';
+import { openCluster } from '../support/cluster.ts';
 import { type CommandResult, runCommand, runProgram } from '../support/command.ts';
 import { eventually, startCluster } from '../support/processes.ts';
 import { cleanUpAfterEach, isRunning, startUp, type UpCluster } from '../support/up-cluster.ts';
+
+type Commands = Pick<UpCluster, 'run'>;
 
 const KEYS = 60;
 
@@ -33,15 +36,15 @@ async function ok(running: Promise<CommandResult>): Promise<string> {
   return stdout;
 }
 
-async function movesOf(up: UpCluster, ...args: string[]): Promise<ShownMoves> {
+async function movesOf(up: Commands, ...args: string[]): Promise<ShownMoves> {
   return JSON.parse(await ok(up.run([...args, '--json']))) as ShownMoves;
 }
 
-async function statusOf(up: UpCluster): Promise<ShownStatus> {
+async function statusOf(up: Commands): Promise<ShownStatus> {
   return JSON.parse(await ok(up.run(['status', '--json']))) as ShownStatus;
 }
 
-async function votesOf(up: UpCluster): Promise<Record<string, number>> {
+async function votesOf(up: Commands): Promise<Record<string, number>> {
   const { nodes } = await statusOf(up);
   return Object.fromEntries(nodes.filter(({ alive }) => alive).map(({ id, votes }) => [id, votes]));
 }
@@ -50,16 +53,16 @@ function row(at: number): object {
   return { key: `k${at}`, value: `v${at}` };
 }
 
-async function fill(up: UpCluster): Promise<void> {
+async function fill(up: Commands): Promise<void> {
   const lines = Array.from({ length: KEYS }, (_, at) => JSON.stringify(row(at)));
   const file = join(root, 'rows.jsonl');
   writeFileSync(file, `${lines.join('\n')}\n`);
   await ok(up.run(['import', file, '--key', 'key']));
 }
 
-async function expectFilled(up: UpCluster): Promise<void> {
-  for (let at = 0; at < KEYS; at += 7)
-    expect(JSON.parse(await ok(up.run(['get', `k${at}`])))).toEqual(row(at));
+async function expectFilled(up: Commands): Promise<void> {
+  const rows = (await ok(up.run(['export']))).trim().split('\n');
+  expect(rows.sort()).toEqual(Array.from({ length: KEYS }, (_, at) => JSON.stringify(row(at))).sort());
 }
 
 describe('ringkeep scale', () => {
@@ -140,20 +143,13 @@ describe('ringkeep scale', () => {
 
 describe('a node that is drained', () => {
   it('gives everything away, gets nothing back until --undo, and may be restarted meanwhile', async () => {
-    const up = await startUp(['--ephemeral', '--port', '0', '--nodes', '4', '--partitions', '6']);
+    const up = await openCluster({ nodes: 4, partitions: 6 });
     await fill(up);
     expect(await ok(up.run(['drain', 'n4']))).toBe('n4 has no replicas any more and can be stopped.\n');
     expect((await votesOf(up)).n4).toBe(0);
     expect(await ok(up.run(['status']))).toMatch(/^n4 .* drained$/m);
     expect(await ok(up.run(['status', '--explain', '0']))).toMatch(/^n4 +- +leaves, and gets no replicas/m);
-    process.kill(up.node('n4').pid, 'SIGKILL');
-    await eventually('n4 again', async (missing) => {
-      const { nodes } = await statusOf(up);
-      const n4 = nodes.find(({ id }) => id === 'n4');
-      return up.events.some(({ event }) => event === 'restarted') && n4?.alive
-        ? true
-        : missing(JSON.stringify(n4));
-    });
+    await up.node('n4').restart();
     expect((await votesOf(up)).n4).toBe(0);
     expect(await ok(up.run(['drain', 'n4', '--undo']))).toBe('n4 is a member again.\n');
     await eventually('its share', async (missing) => {
@@ -164,7 +160,7 @@ describe('a node that is drained', () => {
   });
 
   it('keeps what nobody else can take, and says so', async () => {
-    const up = await startUp(['--ephemeral', '--port', '0', '--partitions', '4']);
+    const up = await openCluster({ partitions: 4 });
     const { status, stdout } = await up.run(['drain', 'n3']);
     expect(status).toBe(3);
     expect(stdout).toContain('4 replicas stay on n3: no other node can take them');
@@ -243,7 +239,7 @@ describe('ringkeep rebalance', () => {
   });
 
   it('refuses what makes no sense', async () => {
-    const up = await startUp(['--ephemeral', '--port', '0', '--partitions', '2']);
+    const up = await openCluster({ partitions: 2 });
     const refused = async (args: string[], text: string, expected = 1): Promise<void> => {
       const { status, stderr } = await up.run(args);
       expect(status, args.join(' ')).toBe(expected);

@@ -6,8 +6,8 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
 import { runProgram } from '../support/command.ts';
-import { cleanUp, startUp, type UpCluster } from '../support/up-cluster.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const FOLDER = join(ROOT, 'examples');
@@ -22,15 +22,15 @@ const ELSEWHERE: ReadonlyMap<string, string> = new Map([
 ]);
 
 const files = readdirSync(FOLDER);
-let cluster: UpCluster;
+let cluster: OperatedCluster;
 
 beforeAll(async () => {
-  cluster = await startUp(['--ephemeral']);
+  cluster = await sharedCluster();
 }, 120_000);
-afterAll(cleanUp);
+afterAll(() => cluster.close());
 
 it.each(files.filter((file) => !ELSEWHERE.has(file)))('%s', { timeout: 2 * DEADLINE_MS }, async (file) => {
-  const env = { ...process.env, RINGKEEP_URL: cluster.ready.url };
+  const env = { ...process.env, RINGKEEP_URL: cluster.url };
   const { status, stdout, stderr } = await runProgram(process.execPath, [join(FOLDER, file)], {
     env,
     timeoutMs: DEADLINE_MS,

@@ -6,11 +6,11 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import ts from 'typescript';
 import { expect, it } from 'vitest';
-import { startCluster } from '../support/processes.ts';
+import { openCluster } from '../support/cluster.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 /** What users import from. */
-const SOURCES = ['src/client', 'src/keyv', 'src/level'];
+const SOURCES = ['src/client', 'src/keyv', 'src/level', 'src/testing'];
 /** What an example may use without saying where it comes from. */
 const PRELUDE = `import { connect } from 'ringkeep';
 const ada = { name: 'Ada' };
@@ -78,7 +78,7 @@ async function complaintOf(path: string): Promise<string> {
 
 it('the examples of docstrings and README run as written', async () => {
   expect(examples.length).toBeGreaterThan(8);
-  const cluster = await startCluster({ partitions: 4 });
+  const cluster = await openCluster({ partitions: 4 });
   // Inside the package, so that the package's own name resolves to what was built.
   const directory = mkdtempSync(join(ROOT, 'dist', 'examples-'));
   try {

@@ -8,24 +8,26 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { BATCH_OPERATIONS_MAX, READ_VIEWS_MAX } from '../../src/common/limits.ts';
 import { RingkeepLevel, type RingkeepLevelOptions } from '../../src/level/index.ts';
+import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
 import { runProgram } from '../support/command.ts';
-import { cleanUp, startUp } from '../support/up-cluster.ts';
 
 const SUITE = fileURLToPath(new URL('../support/level-suite.mjs', import.meta.url));
 /** Liveness only: the machine may be shared. */
 const SUITE_MS = 400_000;
 
+let cluster: OperatedCluster;
 let url: string;
 let client: RingkeepClient;
 let databases = 0;
 
 beforeAll(async () => {
-  ({ url } = (await startUp(['--ephemeral', '--partitions', '4'])).ready);
+  cluster = await sharedCluster({ partitions: 4 });
+  ({ url } = cluster);
   client = connect(url);
 }, 120_000);
 afterAll(async () => {
   client?.destroy();
-  await cleanUp();
+  await cluster.close();
 });
 
 function create<K = string, V = string>(

@@ -2,18 +2,17 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/index.ts';
 import { RingkeepError } from '../../src/common/errors.ts';
-import { ledBy, startCluster } from '../support/processes.ts';
+import { openCluster } from '../support/cluster.ts';
 
 const TIMEOUT_MS = 1_500;
 
 it('a write at all with a voter down ends as ACK_NOT_REACHED, with a receipt of what was reached', async () => {
-  const cluster = await startCluster({ partitions: 1 });
+  const cluster = await openCluster({ partitions: 1 });
   const client = connect(cluster.url);
   onTestFinished(() => client.destroy());
   await client.put('k', 0, { ack: 'all' });
-  const topology = await cluster.whenHealthy();
-  const follower = cluster.nodes.find(({ name }) => ledBy(topology, name).length === 0)!;
-  follower.signal('SIGSTOP');
+  const follower = cluster.nodes.find((node) => node !== cluster.leaderOf('k'))!;
+  await follower.pause();
   try {
     for (const write of [
       () => client.put('k', 1, { ack: 'all', timeoutMs: TIMEOUT_MS }),
@@ -38,7 +37,7 @@ it('a write at all with a voter down ends as ACK_NOT_REACHED, with a receipt of 
     const refused = await client.put('k', 2, { ack: 'all', ifAbsent: true, timeoutMs: TIMEOUT_MS });
     expect(refused.applied).toBe(false);
   } finally {
-    follower.signal('SIGCONT');
+    await follower.resume();
   }
   expect((await client.put('k', 3, { ack: 'all' })).durability).toBe('all');
 });

@@ -1,21 +1,21 @@
 /**
- * Scans and watches of clients while nodes are killed, join and leave: what the SDK promises of them, on real processes. How they behave in every order
+ * Scans and watches of clients while nodes are killed, join and leave: what the SDK promises of them. How they behave in every order
  * of events is for the simulation to show.
  */
 import { expect, it } from 'vitest';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
-import { eventually, type ProcessCluster, startCluster } from '../support/processes.ts';
+import { eventually, type OperatedCluster, openCluster } from '../support/cluster.ts';
 
 const TIMEOUT_MS = 60_000;
 
 async function withClient(
-  cluster: ProcessCluster,
+  cluster: OperatedCluster,
   direct: boolean,
   use: (db: RingkeepClient) => Promise<void>,
 ) {
   const options = { requestTimeoutMs: TIMEOUT_MS };
   const db = direct
-    ? connect({ endpoints: cluster.nodeAddresses, mode: 'direct', ...options })
+    ? connect({ endpoints: cluster.nodes.map(({ address }) => address), mode: 'direct', ...options })
     : connect(cluster.url, options);
   try {
     await use(db);
@@ -43,7 +43,7 @@ function churn(keyspace: Pick<RingkeepClient, 'put' | 'delete'>): () => Promise<
 }
 
 it('scans have every key once and in order, both ways, while a node dies and another one joins', async () => {
-  const cluster = await startCluster({ partitions: 6, spares: 1 });
+  const cluster = await openCluster({ partitions: 6 });
   const expected = Array.from({ length: 3_000 }, (_, at) => named(at));
   await withClient(cluster, false, async (db) => {
     await db.putMany(expected.map((key, at) => [key, at] as const));
@@ -67,15 +67,14 @@ it('scans have every key once and in order, both ways, while a node dies and ano
       for (; goes; scans += 1) await check(scans % 2 === 1);
     })();
     const [first] = cluster.nodes;
-    await first!.kill('SIGKILL');
+    await first!.kill();
     await eventually(
       'scans without a node',
       (missing) => (scans >= 2 ? true : missing(`${scans}`)),
       TIMEOUT_MS,
     );
-    await first!.start();
-    await cluster.whenHealthy();
-    await cluster.join();
+    await first!.restart();
+    await cluster.addNode();
     const before = scans;
     await eventually(
       'scans afterwards',
@@ -105,7 +104,7 @@ it.each([
 ])(
   'a watch tells every change once and in order while leaders are killed, and goes on from its token (%s)',
   async (_, direct) => {
-    const cluster = await startCluster({ partitions: 6 });
+    const cluster = await openCluster({ partitions: 6 });
     await withClient(cluster, direct, async (db) => {
       const told = new Map<string, number[]>();
       let token = '';
@@ -122,7 +121,7 @@ it.each([
       const keys = Array.from({ length: 12 }, (_unused, at) => `count:${at}`);
       const counting = Promise.all(keys.map((key) => count(db, key, () => goes)));
       for (const node of cluster.nodes.slice(0, 2)) {
-        await node.kill('SIGKILL');
+        await node.kill();
         const before = [...told.values()].flat().length;
         await eventually(
           'news of every key after a kill',
@@ -137,8 +136,7 @@ it.each([
         await following;
         changes = db.watch<number>('count:', { from: token });
         following = follow();
-        await node.start();
-        await cluster.whenHealthy();
+        await node.restart();
       }
       goes = false;
       const last = await counting;

@@ -3,18 +3,11 @@
  * early.
  */
 import { expect, it } from 'vitest';
-import { partitionOf } from '../../src/common/hash.ts';
 import { RingkeepLevel } from '../../src/level/index.ts';
-import { type ClusterProcess, type ProcessCluster, startCluster } from '../support/processes.ts';
+import { openCluster } from '../support/cluster.ts';
 
 const KEYS = Array.from({ length: 2_500 }, (_, n) => `key-${String(n).padStart(4, '0')}`);
 const PARTITIONS = 4;
-
-/** The node that leads the partition of a database. */
-async function leaderOf(cluster: ProcessCluster, name: string): Promise<ClusterProcess> {
-  const { records } = await cluster.topology();
-  return cluster.node(records[partitionOf(Buffer.from(`{${name}}`), PARTITIONS)]!.leader!.node);
-}
 
 async function fill(db: RingkeepLevel, value: string): Promise<void> {
   for (let at = 0; at < KEYS.length; at += 1_000)
@@ -22,36 +15,36 @@ async function fill(db: RingkeepLevel, value: string): Promise<void> {
 }
 
 it('an iterator goes on across a failover, and shows its moment to the end', async () => {
-  const cluster = await startCluster({ partitions: PARTITIONS });
+  const cluster = await openCluster({ partitions: PARTITIONS });
   const db = new RingkeepLevel(cluster.url, { name: 'a' });
   await fill(db, 'before');
   const iterator = db.iterator({ highWaterMarkBytes: 4_096 } as object);
   expect(await iterator.nextv(10)).toEqual(KEYS.slice(0, 10).map((key) => [key, 'before']));
 
-  const paused = await leaderOf(cluster, 'a');
-  paused.signal('SIGSTOP');
-  await cluster.whenServed(paused);
+  const paused = cluster.leaderOf('{a}');
+  await paused.pause();
+  await cluster.settle();
   await fill(db, 'after');
-  paused.signal('SIGCONT');
+  await paused.resume();
   expect(await iterator.all()).toEqual(KEYS.slice(10).map((key) => [key, 'before']));
   expect(await db.values({ limit: 1 }).all()).toEqual(['after']);
   await db.close();
 });
 
 it('an iterator whose node is lost says so, and clear() goes on', async () => {
-  const cluster = await startCluster({ partitions: PARTITIONS });
+  const cluster = await openCluster({ partitions: PARTITIONS });
   const db = new RingkeepLevel(cluster.url, { name: 'a' });
   await fill(db, 'before');
   const iterator = db.iterator({ highWaterMarkBytes: 4_096 } as object);
   expect(await iterator.nextv(10)).toHaveLength(10);
 
-  const killed = await leaderOf(cluster, 'a');
+  const killed = cluster.leaderOf('{a}');
   const cleared = db.clear();
   await killed.kill();
-  await cluster.whenServed(killed);
+  await cluster.settle();
   await cleared;
   // Until it is back, reads of what it kept are tried again.
-  await killed.start();
+  await killed.restart();
   await expect(iterator.all()).rejects.toMatchObject({ code: 'VIEW_GONE' });
   expect(await db.keys().all()).toEqual([]);
   await db.close();

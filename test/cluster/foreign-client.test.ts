@@ -17,7 +17,7 @@ import {
 } from '@grpc/grpc-js';
 import { loadSync } from '@grpc/proto-loader';
 import { expect, it } from 'vitest';
-import { eventually, type ProcessCluster, startCluster } from '../support/processes.ts';
+import { eventually, type OperatedCluster, openCluster } from '../support/cluster.ts';
 
 const SCHEMA = fileURLToPath(new URL('../../proto/ringkeep.proto', import.meta.url));
 const require = createRequire(import.meta.url);
@@ -67,7 +67,7 @@ async function failureOf(promise: Promise<Answer>): Promise<Answer & { status: S
   return { ...decoded, status: error.code };
 }
 
-async function leaderAddress(cluster: ProcessCluster): Promise<string> {
+async function leaderAddress(cluster: OperatedCluster): Promise<string> {
   const topology = await cluster.topology();
   return cluster.node(topology.records[0]!.leader!.node).address;
 }
@@ -148,18 +148,18 @@ async function describeItself(address: string): Promise<void> {
 }
 
 it('a router and a leading node serve any gRPC client', async () => {
-  const cluster = await startCluster({ partitions: 1 });
-  for (const address of [cluster.router.address, await leaderAddress(cluster)]) {
+  const cluster = await openCluster({ partitions: 1 });
+  for (const address of [cluster.address, await leaderAddress(cluster)]) {
     await putGetDelete(address);
     await describeItself(address);
   }
 });
 
 it('a node that does not lead names the leader in the trailer', async () => {
-  const cluster = await startCluster({ partitions: 1 });
+  const cluster = await openCluster({ partitions: 1 });
   const { records } = await cluster.topology();
   const leader = records[0]!.leader!.node;
-  const other = cluster.nodes.find(({ name }) => name !== leader)!;
+  const other = cluster.nodes.find(({ id }) => id !== leader)!;
   const client = stub(SCHEMA, 'ringkeep.v1.KeyValue', other.address);
   await eventually('the refusal', async (missing) => {
     const failure = await failureOf(call(client, 'Get', { request: { key: Buffer.from('k') } }));

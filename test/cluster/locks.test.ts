@@ -1,5 +1,5 @@
 /**
- * Locks on real processes: a holder that is paused for longer than its lock stays writes nothing through its fence when it goes on, and those
+ * Locks in a cluster: a holder whose process is paused for longer than its lock stays writes nothing through its fence when it goes on, and those
  * who contend never write between each other's writes, also when the leader of their partition is killed.
  */
 import { spawn } from 'node:child_process';
@@ -14,8 +14,7 @@ import {
   type RingkeepClient,
   RingkeepError,
 } from '../../src/client/index.ts';
-import { partitionOf } from '../../src/common/hash.ts';
-import { eventually, type ProcessCluster, startCluster } from '../support/processes.ts';
+import { eventually, type OperatedCluster, openCluster } from '../support/cluster.ts';
 
 const HOLDER = fileURLToPath(new URL('../support/lock-holder.mjs', import.meta.url));
 const PARTITIONS = 4;
@@ -35,7 +34,7 @@ class Holder {
   private readonly said: Said[] = [];
   private readonly child;
 
-  constructor(cluster: ProcessCluster, name: string) {
+  constructor(cluster: OperatedCluster, name: string) {
     this.child = spawn(process.execPath, [HOLDER, cluster.url, name, `${TTL_MS}`], {
       stdio: ['pipe', 'pipe', 'inherit'],
     });
@@ -65,14 +64,14 @@ class Holder {
   }
 }
 
-function clientOf(cluster: ProcessCluster, history: HistoryEvent[] = []): RingkeepClient {
+function clientOf(cluster: OperatedCluster, history: HistoryEvent[] = []): RingkeepClient {
   const db = connect(cluster.url, { recorder: (event) => void history.push(event) });
   onTestFinished(() => db.destroy());
   return db;
 }
 
 it('a holder that was paused for too long cannot write through its fence, and the next one can', async () => {
-  const cluster = await startCluster({ partitions: PARTITIONS });
+  const cluster = await openCluster({ partitions: PARTITIONS });
   const db = clientOf(cluster);
   // Nobody takes the first lock after its holder; the second one is taken while that is paused.
   const [left, taken] = [new Holder(cluster, 'left'), new Holder(cluster, 'taken')];
@@ -82,6 +81,7 @@ it('a holder that was paused for too long cannot write through its fence, and th
     expect(await holder.told('written', 'in time')).toMatchObject({ applied: true, fenced: false });
     holder.signal('SIGSTOP');
   }
+  await cluster.advance(TTL_MS);
   const next = await db.lock('taken', { ttlMs: KEPT_MS });
   expect(await db.put('taken', 'by the next', { ifFence: next.fence })).toMatchObject({ applied: true });
   await eventually('the end of the other lock', async (missing) =>
@@ -152,7 +152,7 @@ class Counting {
 }
 
 it('holders that contend never write between each other, also when their leader is killed', async () => {
-  const cluster = await startCluster({ partitions: PARTITIONS });
+  const cluster = await openCluster({ partitions: PARTITIONS });
   const history: HistoryEvent[] = [];
   const clients = Array.from({ length: WORKERS }, () => clientOf(cluster, history));
   const counting = new Counting(clients);
@@ -163,12 +163,10 @@ it('holders that contend never write between each other, also when their leader 
     );
   };
   await more(25);
-  const { records } = await cluster.topology();
-  const home = partitionOf(Buffer.from('count'), PARTITIONS);
-  const leader = cluster.node(records.find(({ partition }) => partition === home)!.leader!.node);
-  await leader.kill('SIGKILL');
+  const leader = cluster.leaderOf('count');
+  await leader.kill();
   await more(25);
-  await leader.start();
+  await leader.restart();
   await more(25);
   await counting.stop();
   const { writes, unknown, fenced } = counting;

@@ -4,13 +4,10 @@
  */
 import { expect, it } from 'vitest';
 import { connect, type RingkeepClient, RingkeepError } from '../../src/client/index.ts';
-import { eventually } from '../support/processes.ts';
-import { cleanUpAfterEach, startUp } from '../support/up-cluster.ts';
+import { eventually, openCluster } from '../support/cluster.ts';
 
 const KEY = 'visits';
 const ADDERS = 8;
-
-cleanUpAfterEach();
 
 /** Adds 1 again and again, by several clients at once, and reads what that has come to. */
 class Adders {
@@ -69,8 +66,8 @@ class Adders {
 }
 
 it('counts every add once, in both modes, while it is salted and unsalted and a node dies', async () => {
-  const up = await startUp(['--ephemeral', '--partitions', '6']);
-  const { url } = up.ready;
+  const cluster = await openCluster({ partitions: 6 });
+  const { url } = cluster;
   const clients = [connect(url, { mode: 'direct' }), connect(url)];
   const [direct, routed] = clients as [RingkeepClient, RingkeepClient];
   try {
@@ -87,18 +84,19 @@ it('counts every add once, in both modes, while it is salted and unsalted and a 
       code: 'COUNTER_SALTED',
       outcome: 'not_applied',
     });
-    const refused = await up.run(['incr', KEY]);
+    const refused = await cluster.run(['incr', KEY]);
     expect([refused.status, refused.stderr]).toEqual([
       1,
       expect.stringMatching(/^error: COUNTER_SALTED .*`add`/),
     ]);
-    const added = await up.run(['add', KEY]);
+    const added = await cluster.run(['add', KEY]);
     expect([added.status, added.stdout]).toEqual([0, 'added 1 to visits (on a quorum of disks)\n']);
     adders.called += 1;
     adders.applied += 1;
     await expect(routed.put(KEY, 1)).rejects.toMatchObject({ code: 'COUNTER_SALTED' });
-    process.kill(up.node(salted.copies[0]!.node!).pid, 'SIGKILL');
+    await cluster.node(salted.copies[0]!.node!).kill();
     await adders.more(500);
+    await cluster.node(salted.copies[0]!.node!).restart();
     await direct.admin.unsalt(KEY, { timeoutMs: 60_000 });
     await adders.more(200);
     await routed.admin.saltCounter(KEY, { copies: 1, timeoutMs: 60_000 });

@@ -6,14 +6,11 @@ import { expect, it } from 'vitest';
 import type { ShownSalt } from '../../src/cli/shown-salts.ts';
 import type { SaltedKey } from '../../src/client/index.ts';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
+import { eventually, type OperatedCluster, openCluster } from '../support/cluster.ts';
 import type { CommandResult } from '../support/command.ts';
-import { eventually } from '../support/processes.ts';
-import { cleanUpAfterEach, startUp, type UpCluster, type UpProcess } from '../support/up-cluster.ts';
 
 const KEY = 'front-page';
 const READERS = 4;
-
-cleanUpAfterEach();
 
 async function ok(running: Promise<CommandResult>): Promise<string> {
   const { status, stdout, stderr } = await running;
@@ -21,17 +18,16 @@ async function ok(running: Promise<CommandResult>): Promise<string> {
   return stdout;
 }
 
-async function metric(process: UpProcess, name: string): Promise<number> {
-  const { http } = process as UpProcess & { readonly http: string };
-  const text = await (await fetch(`http://${http}/metrics`)).text();
+async function metric({ httpAddress }: { httpAddress: string | null }, name: string): Promise<number> {
+  const text = await (await fetch(`http://${httpAddress}/metrics`)).text();
   return Number(new RegExp(`^${name}\\{[^}]*\\} (\\S+)$`, 'm').exec(text)?.[1]);
 }
 
-const saltedReads = (up: UpCluster): Promise<number> =>
-  metric(up.ready.routers[0]!, 'ringkeep_router_salted_reads_total');
+const saltedReads = (cluster: OperatedCluster): Promise<number> =>
+  metric(cluster, 'ringkeep_router_salted_reads_total');
 
-async function saltsOf(up: UpCluster): Promise<readonly ShownSalt[]> {
-  return (JSON.parse(await ok(up.run(['status', '--json']))) as { salts: ShownSalt[] }).salts;
+async function saltsOf(cluster: OperatedCluster): Promise<readonly ShownSalt[]> {
+  return (JSON.parse(await ok(cluster.run(['status', '--json']))) as { salts: ShownSalt[] }).salts;
 }
 
 /** Who writes a number, one greater each time, and who reads it; all of them until they are stopped. */
@@ -89,32 +85,32 @@ class Traffic {
   }
 }
 
-async function allHeld(up: UpCluster): Promise<ShownSalt> {
+async function allHeld(cluster: OperatedCluster): Promise<ShownSalt> {
   return eventually('copies that answer', async (missing) => {
-    const [salted] = await saltsOf(up);
+    const [salted] = await saltsOf(cluster);
     const isHeld = salted?.copies.every(({ held }) => held);
     return isHeld === true ? salted! : missing(JSON.stringify(salted));
   });
 }
 
 it('is read linearizably at copies of a hot key too, in both modes, while it is written and a node dies', async () => {
-  const up = await startUp(['--ephemeral', '--partitions', '6']);
-  const { url, nodes } = up.ready;
+  const cluster = await openCluster({ partitions: 6, metrics: true });
+  const { url, nodes } = cluster;
   const [direct, routed] = [connect(url, { mode: 'direct' }), connect(url)];
   try {
     await routed.put(KEY, 0);
-    const told = await ok(up.run(['salt', KEY, '--copies', '3']));
+    const told = await ok(cluster.run(['salt', KEY, '--copies', '3']));
     expect(told).toMatch(
       /^salted front-page \(partition \d\): 2 copies, at n\d \(partition \d\), n\d \(partition \d\)\n/,
     );
     expect(told).toContain('2 copies, not 3: there are only 2 other nodes that can hold one\n');
-    const again = JSON.parse(await ok(up.run(['salt', KEY, '--json']))) as SaltedKey;
+    const again = JSON.parse(await ok(cluster.run(['salt', KEY, '--json']))) as SaltedKey;
     expect(again).toMatchObject({ key: KEY, asked: 2 });
-    const salted = await allHeld(up);
+    const salted = await allHeld(cluster);
     expect(salted).toMatchObject({ keyspace: '', key: KEY, partition: again.partition, waitingWrites: 0 });
     expect(salted.copies.map(({ partition, node }) => ({ partition, node }))).toEqual(again.copies);
     expect([salted.node, ...salted.copies.map(({ node }) => node)].sort()).toEqual(['n1', 'n2', 'n3']);
-    const shown = await ok(up.run(['status']));
+    const shown = await ok(cluster.run(['status']));
     expect(shown).toMatch(/^SALTED KEY +KEYSPACE +HOME +COPIES +WRITES WAITING +BY$/m);
     expect(shown).toMatch(
       /^"front-page" +- +n\d \(partition \d\) +n\d \(partition \d\); n\d \(partition \d\) +0 +hand$/m,
@@ -131,31 +127,28 @@ it('is read linearizably at copies of a hot key too, in both modes, while it is 
       return all ? true : missing(JSON.stringify(partitions));
     });
     const last = await atNodes.stop();
-    const before = await saltedReads(up);
+    const before = await saltedReads(cluster);
 
     const both = new Traffic(last, direct, [direct, routed]);
     await both.more(600, 20);
-    expect(await saltedReads(up)).toBeGreaterThan(before + 20);
-    // One that holds a copy; `up` starts it again.
-    process.kill(up.node(salted.copies[0]!.node).pid, 'SIGKILL');
+    expect(await saltedReads(cluster)).toBeGreaterThan(before + 20);
+    // One that holds a copy.
+    await cluster.node(salted.copies[0]!.node).kill();
     await both.more(300, 10);
-    await eventually(
-      'the node again',
-      (missing) => up.events.some(({ event }) => event === 'restarted') || missing(''),
-    );
+    await cluster.node(salted.copies[0]!.node).restart();
     await both.more(300, 10);
     await both.stop();
-    expect(JSON.parse(await ok(up.run(['hot', '--json']))).salts).toMatchObject([{ key: KEY }]);
+    expect(JSON.parse(await ok(cluster.run(['hot', '--json']))).salts).toMatchObject([{ key: KEY }]);
 
-    expect(await ok(up.run(['unsalt', KEY]))).toMatch(
+    expect(await ok(cluster.run(['unsalt', KEY]))).toMatch(
       /^unsalted front-page \(partition \d\): it is one like any other\n$/,
     );
-    expect(await saltsOf(up)).toEqual([]);
-    expect(await ok(up.run(['status']))).not.toContain('SALTED KEY');
+    expect(await saltsOf(cluster)).toEqual([]);
+    expect(await ok(cluster.run(['status']))).not.toContain('SALTED KEY');
     await eventually('reads at home alone', async (missing) => {
-      const from = await saltedReads(up);
+      const from = await saltedReads(cluster);
       for (let n = 0; n < 20; n += 1) await routed.get(KEY);
-      const to = await saltedReads(up);
+      const to = await saltedReads(cluster);
       return to === from ? true : missing(`${to - from} gets went to copies`);
     });
   } finally {
@@ -165,16 +158,16 @@ it('is read linearizably at copies of a hot key too, in both modes, while it is 
 });
 
 it('says what is wrong with a command', async () => {
-  const up = await startUp(['--ephemeral', '--nodes', '1', '--partitions', '4']);
+  const cluster = await openCluster({ nodes: 1, partitions: 4 });
   const wrong = [
     ['salt'],
     ['salt', 'k', '--copies', '0'],
     ['salt', 'k', '--copies', '9'],
     ['unsalt', 'k', '--copies', '1'],
   ];
-  for (const args of wrong) expect((await up.run(args)).status, args.join(' ')).toBe(2);
+  for (const args of wrong) expect((await cluster.run(args)).status, args.join(' ')).toBe(2);
   const failed = async (args: string[]): Promise<string> => {
-    const { status, stderr } = await up.run(args);
+    const { status, stderr } = await cluster.run(args);
     expect(status, args.join(' ')).toBe(1);
     return stderr;
   };
@@ -183,8 +176,8 @@ it('says what is wrong with a command', async () => {
   expect(await failed(['salt', 'k', '--timeout', '500'])).toContain('no other node leads a partition');
   expect(await failed(['salt', 'k', '--url', 'ringkeep://127.0.0.1:1'])).toContain('no cluster answers');
   // Nothing is wrong with a key that has no copies.
-  expect(await ok(up.run(['unsalt', 'k', '--keyspace', 'named']))).toContain('it is one like any other');
-  expect((await ok(up.run(['salt', '--help']))).replace(/\s+/g, ' ')).toContain(
+  expect(await ok(cluster.run(['unsalt', 'k', '--keyspace', 'named']))).toContain('it is one like any other');
+  expect((await ok(cluster.run(['salt', '--help']))).replace(/\s+/g, ' ')).toContain(
     'ringkeep salt front-page --copies 2',
   );
 });

@@ -4,13 +4,13 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { connect } from '../../src/client/index.ts';
-import { eventually, startCluster } from '../support/processes.ts';
+import { eventually, openCluster } from '../support/cluster.ts';
 
 const MAX_STALENESS_MS = 400;
 const KEYS = ['a', 'b', 'c', 'd'];
 
-it('shows nothing in which a write is missing that was acknowledged longer ago than it may, also while leaders are killed and the router is paused', async () => {
-  const cluster = await startCluster({ partitions: 4 });
+it('shows nothing in which a write is missing that was acknowledged longer ago than it may, also while leaders are killed and all nodes are paused', async () => {
+  const cluster = await openCluster({ partitions: 4 });
   const writer = connect(cluster.url, { requestTimeoutMs: 60_000 });
   const reader = connect(cluster.url, { requestTimeoutMs: 2_000 });
   const pages = reader.keyspace<number>('pages', { cache: { maxStalenessMs: MAX_STALENESS_MS } });
@@ -51,20 +51,19 @@ it('shows nothing in which a write is missing that was acknowledged longer ago t
   try {
     await more(500);
     const [first] = cluster.nodes;
-    await first!.kill('SIGKILL');
+    await first!.kill();
     await more(500);
-    await first!.start();
-    await cluster.whenHealthy();
+    await first!.restart();
     // Nobody tells of changes now: what is here may be shown for a while, and then no more.
-    cluster.router.signal('SIGSTOP');
+    for (const node of cluster.nodes) await node.pause();
     const before = unanswered;
     await eventually('reads that go to the cluster', (missing) =>
       unanswered - before >= KEYS.length ? true : missing(`${unanswered - before}`),
     );
-    cluster.router.signal('SIGCONT');
+    await Promise.all(cluster.nodes.map((node) => node.resume()));
     await more(500);
   } finally {
-    cluster.router.signal('SIGCONT');
+    await Promise.all(cluster.nodes.map((node) => node.resume()));
     goes = false;
     await running;
     await Promise.all([writer.close(), reader.close()]);
@@ -75,7 +74,7 @@ it('shows nothing in which a write is missing that was acknowledged longer ago t
 });
 
 it('shows own writes at once, and absent keys until they are written, within its bounds', async () => {
-  const cluster = await startCluster({ partitions: 4 });
+  const cluster = await openCluster({ partitions: 4 });
   const db = connect(cluster.url);
   try {
     const pages = db.keyspace<number>('pages', { cache: { entriesMax: 3, maxStalenessMs: 2_000 } });

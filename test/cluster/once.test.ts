@@ -7,8 +7,8 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { RingkeepError } from '../../src/common/errors.ts';
+import { eventually, ledBy, type OperatedCluster, openCluster } from '../support/cluster.ts';
 import { keysOf } from '../support/load.ts';
-import { eventually, ledBy, type ProcessCluster, startCluster } from '../support/processes.ts';
 import { nameOf, openingWrite, type RawReply, type RawRequest, RawSession } from '../support/raw-session.ts';
 
 const PARTITIONS = 12;
@@ -43,17 +43,15 @@ async function incrementAll(client: RingkeepClient, counters: readonly Counter[]
   await Promise.all(counters.flatMap((counter) => Array.from({ length: LANES }, () => lane(counter))));
 }
 
-async function killBusiest(cluster: ProcessCluster): Promise<void> {
-  const topology = await cluster.whenHealthy();
-  const count = (name: string): number => ledBy(topology, name).length;
-  const [busiest] = cluster.nodes.toSorted((a, b) => count(b.name) - count(a.name));
-  await busiest!.kill('SIGKILL');
-  await cluster.whenServed(busiest!);
-  await busiest!.start();
+async function killBusiest(cluster: OperatedCluster): Promise<void> {
+  const busiest = await cluster.busiest();
+  await busiest.kill();
+  await cluster.settle();
+  await busiest.restart();
 }
 
 it('counts every increment once across leader kills', { timeout: 300_000 }, async () => {
-  const cluster = await startCluster({ partitions: PARTITIONS });
+  const cluster = await openCluster({ partitions: PARTITIONS });
   const client = connect(cluster.url);
   onTestFinished(() => client.destroy());
   const counters: Counter[] = Array.from({ length: PARTITIONS }, (_, partition) => ({
@@ -64,8 +62,15 @@ it('counts every increment once across leader kills', { timeout: 300_000 }, asyn
   }));
   const stop = new AbortController();
   const done = incrementAll(client, counters, stop.signal);
-  for (let kill = 0; kill < KILLS; kill += 1) await killBusiest(cluster);
-  await cluster.whenHealthy();
+  for (let kill = 0; kill < KILLS; kill += 1) {
+    const before = counters.map(({ succeeded }) => succeeded);
+    await eventually(
+      'increments of all',
+      () => counters.every(({ succeeded }, at) => succeeded > before[at]!) || null,
+    );
+    await killBusiest(cluster);
+  }
+  await cluster.settle();
   stop.abort();
   await done;
   let succeeded = 0;
@@ -89,7 +94,7 @@ interface Sent {
 
 /** Sends the request, without any change but its attempt number, to the leader of the time until it is answered. */
 async function sendAgain(
-  cluster: ProcessCluster,
+  cluster: OperatedCluster,
   clientId: Uint8Array,
   partition: number,
   request: RawRequest,
@@ -112,10 +117,10 @@ async function sendAgain(
 it('answers a request that is sent again to the next leader with its first result', {
   timeout: 200_000,
 }, async () => {
-  const cluster = await startCluster({ partitions: PARTITIONS });
-  const topology = await cluster.whenHealthy();
-  const victim = cluster.nodes.find(({ name }) => ledBy(topology, name).length > 0)!;
-  const partition = ledBy(topology, victim.name)[0]!;
+  const cluster = await openCluster({ partitions: PARTITIONS });
+  const topology = await cluster.topology();
+  const victim = await cluster.busiest();
+  const partition = ledBy(topology, victim.id)[0]!;
   const clientId = randomBytes(16);
   const session = new RawSession(victim.address, clientId);
   const [counterKey = '', valueKey = ''] = keysOf(partition, PARTITIONS, 2, 'once');
@@ -142,12 +147,12 @@ it('answers a request that is sent again to the next leader with its first resul
   const sent: Sent[] = [{ request: { ...increment, sessionTime }, first: opened.reply }];
   for (const request of [put, overwrite]) sent.push({ request, first: await session.send(request) });
   session.close();
-  await victim.kill('SIGKILL');
+  await victim.kill();
 
   for (const { request, first } of sent) {
     if (first === 'ended' || !first.receipt) expect.fail(`the first attempt: ${nameOf(first)}`);
     const { reply, node } = await sendAgain(cluster, clientId, partition, request);
-    expect(node).not.toBe(victim.name);
+    expect(node).not.toBe(victim.id);
     const { version, counter } = first.receipt;
     expect(reply.receipt).toMatchObject({ duplicate: true, version, counter });
   }

@@ -5,25 +5,22 @@
 import keyvTestSuite, { keyvIteratorTests } from '@keyv/test-suite';
 import { Keyv } from 'keyv';
 import * as test from 'vitest';
-import { type ProcessCluster, prepareProcesses } from '../../src/chaos/cluster.ts';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { KeyvRingkeep } from '../../src/keyv/index.ts';
-import { eventually, ledBy } from '../support/processes.ts';
+import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
 
 const { afterAll, beforeAll, describe, expect, it } = test;
 
-let cluster: ProcessCluster;
+let cluster: OperatedCluster;
 let db: RingkeepClient;
 
 beforeAll(async () => {
-  cluster = await prepareProcesses({ partitions: 6 });
-  await cluster.start();
-  await cluster.whenHealthy();
+  cluster = await sharedCluster({ partitions: 6 });
   db = connect(cluster.url, { requestTimeoutMs: 60_000 });
 }, 120_000);
 afterAll(async () => {
   db?.destroy();
-  await cluster?.stop();
+  await cluster?.close();
 });
 
 describe('the official suite', () => {
@@ -55,11 +52,9 @@ describe('a Keyv', () => {
   it('leaves the end of values to the cluster', async () => {
     const short = openKeyv('short');
     await short.set('stays', 1);
-    await short.setMany(Array.from({ length: 20 }, (_, n) => ({ key: `k${n}`, value: n, ttl: 50.5 })));
-    await eventually('the end of what has expired', async (missing) => {
-      const count = await db.keyspace('keyv:short').count();
-      return count === 1 ? true : missing(`${count} values`);
-    });
+    await short.setMany(Array.from({ length: 20 }, (_, n) => ({ key: `k${n}`, value: n, ttl: 60_000.5 })));
+    await cluster.advance(60_001);
+    expect(await db.keyspace('keyv:short').count()).toBe(1);
     expect(await short.hasMany(['k0', 'stays'])).toEqual([false, true]);
   });
 
@@ -67,13 +62,10 @@ describe('a Keyv', () => {
     const keyv = openKeyv('kept');
     const entries = Array.from({ length: 600 }, (_, n) => ({ key: `k${n}`, value: n }));
     const write = (from: number) => keyv.setMany(entries.slice(from, from + 200));
-    const topology = await cluster.topology();
-    const [busiest] = cluster.nodes.toSorted(
-      (a, b) => ledBy(topology, b.name).length - ledBy(topology, a.name).length,
-    );
+    const busiest = await cluster.busiest();
     const before = await write(0);
     const underWay = write(200);
-    await busiest!.kill('SIGKILL');
+    await busiest.kill();
     const after = await write(400);
     expect([...before, ...(await underWay), ...after]).toEqual(entries.map(() => true));
     expect(await keyv.getMany(entries.map(({ key }) => key))).toEqual(entries.map(({ value }) => value));

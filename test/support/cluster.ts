@@ -1,0 +1,51 @@
+/** Clusters of `ringkeep/testing` as the tests here use them: three nodes, asked as an operator would. Real processes are processes.ts. */
+import { onTestFinished } from 'vitest';
+import { ledBy } from '../../src/chaos/cluster.ts';
+import type { Topology } from '../../src/common/topology.ts';
+import { grpcConnector } from '../../src/common/wire/connections.ts';
+import { makeHello } from '../../src/common/wire/handshake.ts';
+import {
+  type ClusterOptions,
+  startCluster,
+  type TestCluster,
+  type TestNode,
+} from '../../src/testing/index.ts';
+import { type CommandResult, runCommand } from './command.ts';
+
+export { eventually } from '../../src/chaos/process.ts';
+export { ledBy, type TestCluster };
+
+export interface OperatedCluster extends TestCluster {
+  /** Of the router. */
+  readonly address: string;
+  /** Runs `ringkeep ARGS` against it. */
+  run(args: readonly string[], input?: string | Uint8Array): Promise<CommandResult>;
+  topology(): Promise<Topology>;
+  /** The node that leads most partitions. */
+  busiest(): Promise<TestNode>;
+}
+
+/** For all tests of a file; its caller closes it. */
+export async function sharedCluster(options: ClusterOptions = {}): Promise<OperatedCluster> {
+  const cluster = await startCluster({ nodes: 3, ...options });
+  const address = new URL(cluster.url).host;
+  const env = { ...process.env, RINGKEEP_URL: cluster.url };
+  const topology = async () =>
+    (await grpcConnector.adminStatus(address, makeHello({ role: 'client' }), 30_000)).topology!;
+  return Object.assign(cluster, {
+    address,
+    topology,
+    run: (args: readonly string[], input: string | Uint8Array = '') => runCommand(args, { env, input }),
+    busiest: async () => {
+      const now = await topology();
+      return cluster.nodes.toSorted((a, b) => ledBy(now, b.id).length - ledBy(now, a.id).length)[0]!;
+    },
+  });
+}
+
+/** For one test, and closed after it. */
+export async function openCluster(options: ClusterOptions = {}): Promise<OperatedCluster> {
+  const cluster = await sharedCluster(options);
+  onTestFinished(() => cluster.close());
+  return cluster;
+}
