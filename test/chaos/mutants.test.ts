@@ -10,53 +10,15 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import type { ChaosSummary } from '../../src/chaos/summary.ts';
 import { checkHistory } from '../../src/check/check.ts';
 import { partitionOf } from '../../src/common/hash.ts';
+import { ROOT, readSources, splicesOf } from '../mutants/edits.ts';
 import { runProgram } from '../support/command.ts';
 import { mutate } from '../support/typescript-source.mjs';
-import { CHAOS_MUTANTS, type ChaosMutant, type Patch } from './mutant-list.ts';
+import { CHAOS_MUTANTS, type ChaosMutant } from './mutant-list.ts';
 
-const ROOT = join(import.meta.dirname, '../..');
 const TIMEOUT_MS = 180_000;
 const SEED = '1';
-const GUARANTEES = [
-  'G1',
-  'G2',
-  'G3',
-  'G4',
-  'G5',
-  'G6',
-  'G7',
-  'G8',
-  'G9',
-  'G10',
-  'session',
-  'stale',
-  'recovery',
-];
 /** Operations of an illegal history that was made small. */
 const SMALL = 20;
-
-function patchesOf({ file, from, to, also = [] }: ChaosMutant): Patch[] {
-  return [{ file, from, to }, ...also];
-}
-
-/** A file that a mutant changes, as it is and as it becomes. */
-interface Change {
-  readonly file: string;
-  readonly from: string;
-  readonly to: string;
-}
-
-async function changesOf(mutant: ChaosMutant): Promise<Change[]> {
-  const patches = patchesOf(mutant);
-  const files = new Set(patches.map(({ file }) => file));
-  return Promise.all(
-    [...files].map(async (file) => {
-      const path = join(ROOT, file);
-      const from = await readFile(path, 'utf8');
-      return { file, from, to: mutate(from, path, patches) };
-    }),
-  );
-}
 
 /** As the build has it. One file by itself does not say that it is an ES module. */
 function compile(source: string, fileName: string): string {
@@ -75,11 +37,14 @@ async function buildOf(mutant: ChaosMutant | null): Promise<{ program: string; f
   for (const part of ['bin', 'dist', 'proto', 'package.json'])
     await cp(join(ROOT, part), join(folder, part), { recursive: true });
   await symlink(join(ROOT, 'node_modules'), join(folder, 'node_modules'));
-  for (const { file, from, to } of mutant === null ? [] : await changesOf(mutant)) {
+  const sources = readSources('code', 'src');
+  const splices = splicesOf(mutant?.bug.edits ?? [], sources);
+  for (const file of new Set(splices.map((splice) => splice.file))) {
+    const source = sources.get(file)!;
     const built = join(folder, file.replace(/^src/, 'dist').replace(/\.ts$/, '.js'));
     // Nothing but the mutant is changed.
-    expect(compile(from, file), `${file} is not built`).toBe(await readFile(built, 'utf8'));
-    await writeFile(built, compile(to, file));
+    expect(compile(source, file), `${file} is not built`).toBe(await readFile(built, 'utf8'));
+    await writeFile(built, compile(mutate(source, join(ROOT, file), splices), file));
   }
   return { program: join(folder, 'bin/ringkeep.js'), folder };
 }
@@ -103,40 +68,24 @@ async function chaos(
   return { status, summary: JSON.parse(stdout) as ChaosSummary, page: await readFile(html, 'utf8'), stderr };
 }
 
-describe('every mutant', () => {
-  it('breaks another promise, and none is without one', () => {
-    expect(CHAOS_MUTANTS.map(({ guarantee }) => guarantee)).toEqual(GUARANTEES);
-  });
-
-  it('changes one place of what is tested with each of its patches, and nothing of what tests it', async () => {
-    for (const mutant of CHAOS_MUTANTS) {
-      await changesOf(mutant);
-      for (const { file } of patchesOf(mutant))
-        expect(file).toMatch(
-          /^src\/(node|router|client|common\/wire\/(server-session|session-requests)\.ts$)/,
-        );
-    }
-  });
-});
-
 describe('a chaos run finds', () => {
-  for (const mutant of CHAOS_MUTANTS) {
-    it(`${mutant.guarantee}: ${mutant.name}`, { timeout: TIMEOUT_MS }, async () => {
+  for (const [promise, mutant] of Object.entries(CHAOS_MUTANTS)) {
+    it(`${promise}: ${mutant.bug.name}`, { timeout: TIMEOUT_MS }, async () => {
       const { status, summary, page, stderr } = await chaos(mutant, mutant.faults, mutant.rounds);
       const broken = summary.rulings.filter(({ result }) => result === 'broken');
       const told = `${broken.map(({ guarantee, reason }) => `${guarantee}: ${reason}`).join('\n')}\n${stderr}`;
       expect(summary.verdict, told).toBe('broken');
       expect(status, told).toBe(1);
-      const ruling = broken.find(({ guarantee }) => guarantee === mutant.guarantee);
+      const ruling = broken.find(({ guarantee }) => guarantee === promise);
       expect(ruling, told).toBeDefined();
       const breach = ruling!.breaches.find(({ key }) => key !== null && mutant.key.test(key));
       expect(breach, `${JSON.stringify(ruling!.breaches.slice(0, 20))}\n${told}`).toBeDefined();
       expect(page).toContain(ruling!.breaches[0]!.key ?? ruling!.breaches[0]!.text);
-      if (mutant.guarantee === 'G10')
+      if (promise === 'G10')
         expect(breach!.text).toContain(
           `on partition ${partitionOf(Buffer.from(breach!.key!), summary.partitions)} `,
         );
-      if (mutant.guarantee !== 'G2') return;
+      if (promise !== 'G2') return;
       const shown = summary.illegal.find(({ key }) => mutant.key.test(key))!;
       expect(shown, told).toBeDefined();
       expect(shown.events.length).toBeLessThanOrEqual(SMALL);
@@ -148,7 +97,7 @@ describe('a chaos run finds', () => {
 });
 
 it('finds nothing in the build as it is, under the same faults', { timeout: 2 * TIMEOUT_MS }, async () => {
-  const kinds = [...new Set(CHAOS_MUTANTS.map(({ faults }) => faults))];
+  const kinds = [...new Set(Object.values(CHAOS_MUTANTS).map(({ faults }) => faults))];
   const { status, summary, stderr } = await chaos(null, kinds.join(','), kinds.length);
   const broken = summary.rulings.filter(({ result }) => result === 'broken');
   expect(broken, stderr).toEqual([]);

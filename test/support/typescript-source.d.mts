@@ -1,11 +1,13 @@
 /** Types of typescript-source.mjs, which has to be plain JavaScript: the TypeScript loader imports it. */
 
-interface Change {
+/** `text` in the place of the characters `[start, end)` of a file, whose path is relative to the repository. */
+export interface Splice {
   readonly file: string;
-  readonly from: string;
-  readonly to: string;
+  readonly start: number;
+  readonly end: number;
+  readonly text: string;
 }
 
 export declare const mutated: readonly string[];
-export declare function mutate(source: string, path: string, patches?: readonly Change[]): string;
+export declare function mutate(source: string, path: string, splices?: readonly Splice[]): string;
 export declare function transpile(source: string): Promise<string>;

@@ -1,9 +1,7 @@
 /**
  * What a TypeScript file is run as outside of vitest: transpiled, and kept in node_modules/.cache by content; and the
- * deliberate bug of this process: RINGKEEP_MUTANT='[{"file", "from", "to"}]' in the environment, `file` relative to the
- * repository, puts `to` in the place of `from` when that file is loaded. For the loader of child processes, the
- * configuration of vitest, and those who start such children.
- * INVARIANT: each `from` is in its file exactly once, or the load fails.
+ * deliberate bug of this process: RINGKEEP_MUTANT='[{"file", "start", "end", "text"}]' in the environment puts `text` in that place
+ * when the file is loaded. Finds no places, so that a child need not load the compiler: test/mutants/edits.ts does.
  */
 import { createHash } from 'node:crypto';
 import { mkdir, readFile, rename, writeFile } from 'node:fs/promises';
@@ -16,21 +14,21 @@ const CACHE = join(ROOT, 'node_modules/.cache/typescript-loader');
 /** Part of a cached file's name: to be raised with a change of the compiler's options below. */
 const FORMAT = 1;
 
-/** `{file, from, to}` of each place that is changed; without any, the code is as it is. */
+/** Each place that is changed; without any, the code is as it is. */
 const mutant = process.env.RINGKEEP_MUTANT ? JSON.parse(process.env.RINGKEEP_MUTANT) : [];
 
 /** Absolute paths of the files to be changed. */
 export const mutated = [...new Set(mutant.map(({ file }) => join(ROOT, file)))];
 
 /** Returns the changed text of the file at this absolute path, by default as the mutant of this process says. */
-export function mutate(source, path, patches = mutant) {
+export function mutate(source, path, splices = mutant) {
+  const own = splices.filter(({ file }) => join(ROOT, file) === path).sort((a, b) => b.start - a.start);
   let text = source;
-  for (const { file, from, to } of patches) {
-    if (join(ROOT, file) !== path) continue;
-    const parts = text.split(from);
-    if (parts.length !== 2)
-      throw new Error(`a mutant must change one place, not ${parts.length - 1}: in ${file}: ${from}`);
-    text = parts.join(to);
+  let untouched = source.length;
+  for (const splice of own) {
+    if (splice.end > untouched) throw new Error(`the places of a mutant overlap in ${splice.file}`);
+    text = text.slice(0, splice.start) + splice.text + text.slice(splice.end);
+    untouched = splice.start;
   }
   return text;
 }

@@ -1,0 +1,95 @@
+/** What can be told of the mutants without running one: that they find their places and their tests, and that no promise is without one. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import ts from 'typescript';
+import { describe, expect, it } from 'vitest';
+import { CHAOS_MUTANTS } from '../chaos/mutant-list.ts';
+import { mutate } from '../support/typescript-source.mjs';
+import { type Edit, parse, ROOT, readSources, splicesOf } from './edits.ts';
+import { MUTANTS } from './list.ts';
+import { fileOfTest } from './trials.ts';
+
+const SOURCES = readSources('code', 'src');
+const BUGS = [...new Set([...MUTANTS, ...Object.values(CHAOS_MUTANTS).map(({ bug }) => bug)])];
+
+/** With another layout, and without comments. */
+function reprint(text: string): string {
+  return ts.createPrinter({ removeComments: true }).printFile(parse('any.ts', text));
+}
+
+function edited(text: string, ...edits: Edit[]): string {
+  return mutate(text, join(ROOT, 'moved.ts'), splicesOf(edits, new Map([['moved.ts', text]])));
+}
+
+describe('every mutant', { timeout: 60_000 }, () => {
+  it('has a name of its own', () => {
+    expect(new Set(BUGS.map(({ name }) => name)).size).toBe(BUGS.length);
+  });
+
+  it('finds its places in what is tested, and the same ones in a file that is moved and laid out anew', () => {
+    for (const { name, edits } of BUGS) {
+      for (const edit of edits) {
+        const { file } = splicesOf([edit], SOURCES)[0]!;
+        expect(file, name).not.toMatch(/\/(chaos|check)\//);
+        const text = SOURCES.get(file)!;
+        expect(reprint(edited(reprint(text), edit)), name).toBe(reprint(edited(text, edit)));
+      }
+    }
+  });
+
+  it('finds its unit test', () => {
+    for (const mutant of MUTANTS) if ('test' in mutant) expect(() => fileOfTest(mutant.test)).not.toThrow();
+  });
+});
+
+describe('there is a mutant', () => {
+  const broken = MUTANTS.flatMap(({ breaks }) => breaks.map(String));
+
+  it.each([
+    ['guarantee', readFileSync(join(ROOT, 'docs/GUARANTEES.md'), 'utf8'), /(?<=^#+ )G\d+/gm],
+    [
+      'numbered invariant',
+      [...readSources('code', 'src', 'test/sim').values()].join('\n'),
+      /(?<=invariant )\d+/gi,
+    ],
+  ])('for each %s', (_, text, pattern) => {
+    const promises = [...new Set(text.match(pattern))];
+    expect(promises).not.toEqual([]);
+    expect(promises.filter((promise) => !broken.includes(promise))).toEqual([]);
+  });
+});
+
+describe('an edit', () => {
+  const PLAIN = 'class A { m(a) { const v = a.size + 1; return { p: Math.abs(v) }; } }';
+  const REWORDED = `class A {
+    other(a) { const v = a.size; }
+    m(set) {
+      // const v = Math.abs(a.size)
+      let v = 1 + set?.size;
+      set.size = 'a.size';
+      const result = { q: 0, p: Math
+        .abs(-v) };
+      return result;
+    }
+  }`;
+
+  it.each<[Edit, number]>([
+    [{ in: 'A.m', first: 'arguments[0].size = 4' }, 5],
+    [{ in: 'A.m', returns: '{ p: 7 }' }, 7],
+    [{ in: 'A.m', variable: 'v', to: '$ * 2' }, 6],
+    [{ in: 'A.m', property: 'p', to: '0' }, 0],
+    [{ in: 'A.m', call: 'abs', to: '-$' }, -3],
+    [{ in: 'A.m', read: 'size', to: '9' }, 10],
+  ])('does the same however the lines are worded: %j', (edit, result) => {
+    for (const text of [PLAIN, REWORDED])
+      expect(new Function(`${edited(text, edit)}; return new A().m({ size: 2 }).p`)()).toBe(result);
+  });
+
+  it('is refused if its place is not there, is there twice, or is within that of another one', () => {
+    const call = { in: 'A.m', call: 'abs', to: '0' };
+    expect(() => edited(PLAIN, { ...call, in: 'A.gone' })).toThrow('is there 0 times');
+    expect(() => edited(PLAIN, { in: 'A.m', read: 'gone', to: '0' })).toThrow('is there 0 times');
+    expect(() => edited('class A { m() { abs(); abs(); } }', call)).toThrow('is there 2 times');
+    expect(() => edited(PLAIN, call, { in: 'A.m', property: 'p', to: '0' })).toThrow('overlap');
+  });
+});

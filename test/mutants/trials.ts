@@ -1,0 +1,93 @@
+/**
+ * Runs a unit test or simulations with a mutant in the code, or with none. Files are changed as they are loaded, never on the disk.
+ * Tells what has failed; whether that is as it should be is up to mutants.test.ts.
+ * INVARIANT: a mutant that cannot be loaded, or trips over a name that is no more, throws: that is no catch.
+ */
+import { execFile } from 'node:child_process';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { promisify } from 'node:util';
+import { createVitest, type Vitest } from 'vitest/node';
+import { mutate, type Splice, transpile } from '../support/typescript-source.mjs';
+import type { FailedRun, Run } from './child.ts';
+import { type Edit, ROOT, readSources, splicesOf, theOne } from './edits.ts';
+
+/** A trial that makes no progress is ended after this. */
+export const TRIAL_MS = 240_000;
+const LOADER = pathToFileURL(join(ROOT, 'test/support/typescript-loader.mjs')).href;
+const CHILD = join(import.meta.dirname, 'child.ts');
+const NO_CATCH = /ReferenceError|SyntaxError|TypeError|is not defined|is not a function|Test timed out/;
+const SOURCES = readSources('code', 'src');
+const TESTS = readSources('tests', 'src', 'test/sim', 'test/contract');
+
+/** Finds the one file that has a unit test of this title. */
+export function fileOfTest(title: string): string {
+  return theOne(
+    [...TESTS].filter(([, text]) => text.includes(title)),
+    `a file with the test "${title}"`,
+  )[0];
+}
+
+/** Simulates in a child process, until a run fails for a reason that matches. Returns those that failed. */
+export async function runSimulations(
+  runs: readonly Run[],
+  until: RegExp,
+  edits: readonly Edit[],
+): Promise<FailedRun[]> {
+  const splices = splicesOf(edits, SOURCES);
+  // Made here, where the compiler is loaded once for all children.
+  for (const { file } of splices) await transpile(mutate(SOURCES.get(file)!, join(ROOT, file), splices));
+  const args = ['--import', LOADER, CHILD, JSON.stringify({ runs, until: until.source })];
+  const env = { ...process.env, RINGKEEP_MUTANT: JSON.stringify(splices) };
+  const { stdout } = await promisify(execFile)(process.execPath, args, { env, timeout: TRIAL_MS });
+  if (NO_CATCH.test(stdout)) throw new Error(`no catch: ${stdout}`);
+  return JSON.parse(stdout);
+}
+
+/** Runs unit tests, one at a time and each in a fresh worker. One vitest serves all, so that a file is transformed only once. */
+export class UnitTrials {
+  #splices: readonly Splice[] = [];
+  readonly #vitest: Promise<Vitest> = createVitest(
+    'test',
+    {
+      config: false,
+      root: ROOT,
+      watch: false,
+      cache: false,
+      pool: 'threads',
+      reporters: [{}],
+      testTimeout: 60_000,
+      setupFiles: [join(import.meta.dirname, 'fixed-seed.ts')],
+    },
+    {
+      plugins: [
+        { name: 'mutation', enforce: 'pre', transform: (code, id) => mutate(code, id, this.#splices) },
+      ],
+    },
+  );
+
+  /** Returns the errors of the test: none if it passes. */
+  async run(title: string, edits: readonly Edit[]): Promise<string[]> {
+    const vitest = await this.#vitest;
+    const splices = splicesOf(edits, SOURCES);
+    for (const { file } of [...this.#splices, ...splices]) vitest.invalidateFile(join(ROOT, file));
+    this.#splices = splices;
+    vitest.setGlobalTestNamePattern(title.replace(/[^\w ]/g, '\\$&'));
+    const specification = vitest.getRootProject().createSpecification(join(ROOT, fileOfTest(title)));
+    await vitest.runTestSpecifications([specification]);
+    const module = specification.testModule;
+    const results = [...(module?.children.allTests() ?? [])].map((test) => test.result());
+    if (!results.some(({ state }) => state === 'passed' || state === 'failed'))
+      throw new Error(`no catch: "${title}" has not run: ${module?.errors()[0]?.message}`);
+    const errors = results
+      .flatMap((result) => result.errors ?? [])
+      .flatMap((error) => (error.cause ? [error, error.cause] : [error]))
+      .map(({ name, message }) => `${name}: ${message}`);
+    if (errors.some((error) => NO_CATCH.test(error))) throw new Error(`no catch: ${errors.join('\n')}`);
+    return errors;
+  }
+
+  async close(): Promise<void> {
+    await (await this.#vitest).close();
+  }
+}
