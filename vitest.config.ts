@@ -1,52 +1,44 @@
 import { availableParallelism } from 'node:os';
 import { defineConfig } from 'vitest/config';
-import { mutate, mutated } from './test/support/typescript-source.mjs';
 
-/** Puts a deliberate bug in, for test/mutants/. */
-const mutation = {
-  name: 'mutation',
-  enforce: 'pre' as const,
-  transform: (code: string, id: string) => (mutated.includes(id) ? mutate(code, id) : null),
+const WITHOUT_PROCESSES = [
+  '{src,bench}/**/*.test.ts',
+  'test/{sim,contract}/**/*.test.ts',
+  'test/mutants/list.test.ts',
+];
+/** Of these, the ones that try every bit, step or seed. */
+const EXHAUSTIVE = [
+  'src/node/wal/damage.test.ts',
+  'src/router/controller/rebalance-trouble.test.ts',
+  'test/contract/store-damage.test.ts',
+  'test/sim/{sim,rot,copy-turns}.test.ts',
+];
+const SIDE_BY_SIDE = {
+  testTimeout: 60_000,
+  hookTimeout: 60_000,
+  // Half of a machine with two cores would stand still otherwise.
+  maxWorkers: Math.max(2, availableParallelism() - 1),
+  // A process and all imports for each file would take as long as the tests do. So a module that tests share registers no hooks.
+  isolate: false,
 };
 
-/**
- * Projects: `unit` (pure and storage) and `e2e` (real processes) are `npm test` and need no root and no network; `chaos` is
- * `npm run test:chaos` and `mutants` is `npm run test:mutants`, which need none either and take minutes; `release` (the packed package) and `docker` (the image in
- * containers, `npm run test:docker`) are called by .ci/run, and so are `disk` and `netns`, which need root, namespaces of their own
- * and programs of the system: `npm run test:disk`, `npm run test:netns`.
- */
+/** `unit` and `cluster` are `npm test`; CONTRIBUTING.md tells of the others. */
 export default defineConfig({
   test: {
     // The Docker engine of the container tests is stopped, and what it has written is removed.
     teardownTimeout: 60_000,
     projects: [
       {
-        plugins: [mutation],
         // bench/ imports src/ by `#src/`: see "imports" in package.json.
         ssr: { resolve: { conditions: ['ringkeep-source'] } },
-        test: {
-          name: 'unit',
-          include: ['{src,bench}/**/*.test.ts', 'test/{sim,contract}/**/*.test.ts'],
-          testTimeout: 60_000,
-          // Half of a machine with two cores would stand still otherwise.
-          maxWorkers: Math.max(2, availableParallelism() - 1),
-          sequence: { groupOrder: 0 },
-        },
+        test: { ...SIDE_BY_SIDE, name: 'unit', include: WITHOUT_PROCESSES, exclude: EXHAUSTIVE },
       },
-      {
-        test: {
-          name: 'cluster',
-          include: ['test/cluster/**/*.test.ts'],
-          testTimeout: 120_000,
-          hookTimeout: 60_000,
-          maxWorkers: Math.max(2, availableParallelism() - 1),
-          sequence: { groupOrder: 0 },
-        },
-      },
+      { test: { ...SIDE_BY_SIDE, name: 'cluster', include: ['test/cluster/**/*.test.ts'] } },
+      { test: { ...SIDE_BY_SIDE, name: 'exhaustive', include: EXHAUSTIVE } },
       {
         test: {
           name: 'mutants',
-          include: ['test/mutants/**/*.test.ts'],
+          include: ['test/mutants/mutants.test.ts'],
           fileParallelism: false,
           sequence: { groupOrder: 1 },
         },
@@ -84,6 +76,7 @@ export default defineConfig({
       {
         test: {
           name: 'release',
+          globalSetup: ['test/release/pack.ts'],
           include: ['test/release/**/*.test.ts'],
           fileParallelism: false,
           sequence: { groupOrder: 2 },

@@ -1,7 +1,7 @@
 /**
  * Holds the docstrings of what the package exports to completeness, since `npm run docs` makes the API reference out of them: every
  * export, member, option, parameter and error code is described, links lead somewhere, and what a public type names is public as well.
- * Entry points are the "exports" of package.json, options are in typedoc.json; `@internal` is left out. Prints every breach; exits 1.
+ * Entry points and options are in typedoc.json; `@internal` is left out. Prints every breach; exits 1.
  *
  * Less is asked of parameters, and of members of a type without a name: the docstring around them may describe them too, if it names
  * them in backticks. A parameter may also have a type that is described, or be that of another function that the docstring links to.

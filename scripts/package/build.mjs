@@ -13,8 +13,9 @@ const CJS = join(OUT, 'cjs');
 const REAL_TIME = join(import.meta.dirname, 'real-time.mjs');
 const ENTRIES = ['client', 'keyv', 'level', 'testing'];
 const TIMERS = ['Timeout', 'Interval', 'Immediate'].flatMap((kind) => [`set${kind}`, `clear${kind}`]);
-/** What a cluster in memory does without, with the names that are imported: loaded at their first use. */
+/** Libraries that are loaded at their first use, with the names that are imported. */
 const LAZY = {
+  '@grpc/proto-loader': ['loadSync'],
   level: ['Level'],
   pino: ['pino'],
   'prom-client': ['collectDefaultMetrics', 'Counter', 'Gauge', 'Histogram', 'Registry'],

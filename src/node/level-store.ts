@@ -29,7 +29,15 @@ import { type BatchFigures, BatchTimes } from './storage-figures.ts';
 import { type Inspected, inspect } from './store/inspection.ts';
 import { LEVEL_STORE_DEFAULTS, type LevelStoreOptions } from './store/options.ts';
 import { StoreReader } from './store/reader.ts';
-import type { Page, PageRange, RowRange, Store, StoreView, StoreWrite } from './store.ts';
+import {
+  assertOutside,
+  type Page,
+  type PageRange,
+  type RowRange,
+  type Store,
+  type StoreView,
+  type StoreWrite,
+} from './store.ts';
 
 /** How loaded the store is, for shedding load before LevelDB stalls every writer, and what its batches took. */
 export interface LevelStoreFigures extends LevelFigures, BatchFigures {
@@ -160,10 +168,7 @@ export class LevelStore implements Store {
   }
 
   write(batch: readonly StoreWrite[], done: Callback): void {
-    for (const { from, to } of this.#clearing) {
-      for (const { key } of batch)
-        assert(!within(key, from, to), 'nothing writes into a range being cleared');
-    }
+    assertOutside(batch, this.#clearing);
     this.#enqueueWrite(batch, done);
   }
 
@@ -463,10 +468,6 @@ export class LevelStore implements Store {
       });
     });
   }
-}
-
-function within(key: Uint8Array, from: Uint8Array, to: Uint8Array): boolean {
-  return Buffer.compare(key, from) >= 0 && Buffer.compare(key, to) < 0;
 }
 
 /**

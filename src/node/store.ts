@@ -1,8 +1,8 @@
 /**
- * The ordered byte store below the replicas: one per node. Two implementations: `level-store.ts` (LevelDB)
- * and the simulator's in-memory one; `test/contract/` holds them to this contract. It knows nothing of
+ * The ordered byte store below the replicas: one per node. Implementations: `level-store.ts` (LevelDB), and in
+ * memory those of test clusters and of the simulator; `test/contract/` holds them to this contract. It knows nothing of
  * partitions: keys and values are bytes, made by `layout.ts`. Buffers that are handed in must not change
- * before the callback.
+ * any more.
  * INVARIANT: operations take effect in the order of the calls; a batch is atomic, also at a crash; after a
  * crash, be it of the process alone, the store holds a prefix of the batches that includes everything before
  * the last finished `sync`.
@@ -10,6 +10,7 @@
  * INVARIANT: a read that needs damaged bytes fails with EIO; it never shows another row, an earlier one, or none.
  */
 import type { Callback } from '../common/disk.ts';
+import { assert } from '../common/errors.ts';
 
 /** One write of a batch: `value` null deletes. */
 export interface StoreWrite {
@@ -36,6 +37,16 @@ export function keyAfter(key: Uint8Array): Uint8Array {
 /** Tells whether two ranges have a key in common. */
 export function overlap(one: RowRange, other: RowRange): boolean {
   return Buffer.compare(one.from, other.to) < 0 && Buffer.compare(other.from, one.to) < 0;
+}
+
+/** Asserts that a batch keeps out of ranges that are being cleared. */
+export function assertOutside(batch: readonly StoreWrite[], clearing: Iterable<RowRange>): void {
+  for (const { from, to } of clearing)
+    for (const { key } of batch)
+      assert(
+        Buffer.compare(key, from) < 0 || Buffer.compare(key, to) >= 0,
+        'nothing writes into a range being cleared',
+      );
 }
 
 /** The rows of a range, until about `bytesMax` bytes (at least one row), or `rowsMax` rows. */

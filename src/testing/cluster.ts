@@ -292,8 +292,7 @@ export class LocalCluster implements TestCluster {
       const steps = this.#overview.led().map(async (led) => {
         const { partition } = led.leadership.replica;
         if (!left.has(partition)) return;
-        const emptying =
-          begun.get(led.leadership) ?? this.#eraser.empty(led, () => this.#overview.decidedByAll(partition));
+        const emptying = begun.get(led.leadership) ?? this.#eraser.empty(led);
         begun.set(led.leadership, emptying);
         const step = await emptying.next();
         if (step.done) left.delete(partition);

@@ -5,7 +5,8 @@ import type { Callback } from '../common/disk.ts';
 import type { LevelStoreFigures, NodeStore } from '../node/level-store.ts';
 import { closedError } from '../node/range-removal.ts';
 import { BatchTimes } from '../node/storage-figures.ts';
-import type { Page, PageRange, StoreRow, StoreView, StoreWrite } from '../node/store.ts';
+import type { Page, PageRange, RowRange, StoreRow, StoreView, StoreWrite } from '../node/store.ts';
+import { assertOutside } from '../node/store.ts';
 
 // Loaders do not agree on what its default export is.
 const { default: BTree, simpleComparator }: typeof import('sorted-btree') = createRequire(import.meta.url)(
@@ -31,8 +32,10 @@ function pageOf(all: Rows, range: PageRange): Page {
 
 export class MemoryStore implements NodeStore {
   readonly checked = { tables: 0, ms: 0, mended: [], lost: [] };
-  readonly clearing = 0;
-  readonly #rows: Rows;
+  readonly #clearing = new Set<RowRange>();
+  readonly #sorted: Rows;
+  /** Put in order only when that is needed, which at a follower is seldom. */
+  readonly #recent = new Map<string, StoreWrite>();
   #synced: Rows;
   readonly #batches = new BatchTimes();
   #isOpen = true;
@@ -41,16 +44,20 @@ export class MemoryStore implements NodeStore {
   constructor(before?: MemoryStore) {
     this.#synced =
       before === undefined ? new BTree<string, StoreRow>(undefined, simpleComparator) : before.#synced;
-    this.#rows = this.#synced.clone();
+    this.#sorted = this.#synced.clone();
+  }
+
+  get clearing(): number {
+    return this.#clearing.size;
   }
 
   write(batch: readonly StoreWrite[], done: Callback): void {
+    assertOutside(batch, this.#clearing);
     this.#answer(done, () => {
       let bytes = 0;
-      for (const { key, value } of batch) {
-        bytes += key.length + (value?.length ?? 0);
-        if (value === null) this.#rows.delete(toLatin1(key));
-        else this.#rows.set(toLatin1(key), { key: Buffer.from(key), value: Buffer.from(value) });
+      for (const write of batch) {
+        bytes += write.key.length + (write.value?.length ?? 0);
+        this.#recent.set(toLatin1(write.key), write);
       }
       this.#batches.add(bytes, 0);
     });
@@ -61,7 +68,8 @@ export class MemoryStore implements NodeStore {
   }
 
   getSync(key: Uint8Array): Uint8Array | undefined {
-    return this.#rows.get(toLatin1(key))?.value;
+    const name = toLatin1(key);
+    return (this.#recent.get(name) ?? this.#sorted.get(name))?.value ?? undefined;
   }
 
   getMany(keys: readonly Uint8Array[], done: Callback<(Uint8Array | undefined)[]>): void {
@@ -82,7 +90,12 @@ export class MemoryStore implements NodeStore {
   }
 
   clear(from: Uint8Array, to: Uint8Array, done: Callback): void {
-    this.#answer(done, () => void this.#rows.deleteRange(toLatin1(from), toLatin1(to), false));
+    const range = { from, to };
+    this.#clearing.add(range);
+    setImmediate(() => {
+      this.#clearing.delete(range);
+      this.#answer(done, () => void this.#rows.deleteRange(toLatin1(from), toLatin1(to), false));
+    });
   }
 
   sync(done: Callback): void {
@@ -116,6 +129,15 @@ export class MemoryStore implements NodeStore {
   stats(): LevelStoreFigures {
     const tables = { level0Files: 0, tableBytes: 0, deepestBytes: 0, tableBytesWritten: 0 };
     return { ...tables, ...this.#batches.figures, queuedBytes: 0 };
+  }
+
+  get #rows(): Rows {
+    for (const [name, { key, value }] of this.#recent) {
+      if (value === null) this.#sorted.delete(name);
+      else this.#sorted.set(name, { key, value });
+    }
+    this.#recent.clear();
+    return this.#sorted;
   }
 
   #answer<T>(done: Callback<T>, work: () => T, isAllowed = true): void {

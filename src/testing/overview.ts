@@ -37,13 +37,6 @@ export class Overview {
     return [...this.#records.values()].flatMap((record) => this.#ledOf(record) ?? []);
   }
 
-  /** The index up to which all voters of a partition have decided. */
-  decidedByAll(partition: number): number {
-    const decided = (node: string) =>
-      this.#engineOf(node)?.core.replicas.byPartition.get(partition)?.machine.decidedIndex ?? 0;
-    return Math.min(...this.#records.get(partition)!.voters.map(({ node }) => decided(node)));
-  }
-
   /** What is still to come, in words; null: nothing. */
   missing(): string | null {
     if (this.#records.size === 0) return 'the cluster is not formed';

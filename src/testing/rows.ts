@@ -46,7 +46,7 @@ export class Eraser {
   #sequence = 0;
 
   /** Empties a partition that has no salted keys. Yields what it waits for; it must not go on once the leadership has ended. */
-  async *empty(led: Led, decidedByAll: () => number): AsyncGenerator<string, void> {
+  async *empty(led: Led): AsyncGenerator<string, void> {
     const { log, machine, partition } = led.leadership.replica;
     // Writes at `leader` are acknowledged before they are decided.
     let last = log.lastIndex;
@@ -61,9 +61,9 @@ export class Eraser {
       while (!isDecided(led, last)) yield 'the deletions are not committed';
       from = more ? keyAfter(rows.at(-1)!.key) : null;
     }
+    while (led.leadership.matchOfAll() < last) yield 'a follower is behind';
     // Followers answer stale reads, and hear of a commit with the next entry.
-    if (decidedByAll() < last) this.#append(led, { kind: 'tick' });
-    while (decidedByAll() < last) yield 'a follower is behind';
+    this.#append(led, { kind: 'tick' });
   }
 
   #append({ engine, leadership: { writes, replica } }: Led, command: Command): number {

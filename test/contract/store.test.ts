@@ -74,8 +74,7 @@ function memorySubject(before?: MemoryStore): Subject {
   return {
     store,
     reopen: async () => {
-      await call<void>((done) => store.sync(done));
-      await call<void>((done) => store.close(done));
+      await Promise.all([call<void>((done) => store.sync(done)), call<void>((done) => store.close(done))]);
       return memorySubject(store);
     },
   };

@@ -78,4 +78,16 @@ export const CONTROLLER_MUTANTS: readonly Mutant[] = [
     ],
     test: 'says so when the old leader does not answer the Seal',
   },
+  {
+    name: 'a plan of moves goes on although its nodes are others',
+    breaks: [],
+    edits: [{ in: 'sameGoal', returns: 'true' }],
+    test: 'is made anew when a target goes for good',
+  },
+  {
+    name: 'a voter is given up though another one has died since it was chosen',
+    breaks: ['G7'],
+    edits: [{ in: 'illVoter', returns: 'null' }],
+    test: 'not while another one is dead',
+  },
 ];

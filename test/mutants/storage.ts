@@ -101,4 +101,10 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     edits: [{ in: 'ScrubRound.conclude', read: 'quorum', to: '1' }],
     test: 'nobody if no quorum of hashes is equal',
   },
+  {
+    name: 'a block of a table is read whatever its checksum is',
+    breaks: ['G8'],
+    edits: [{ in: 'checksumOf', call: 'masked', to: 'checksum' }],
+    test: 'does not take over what a compaction has made of a damaged key',
+  },
 ];

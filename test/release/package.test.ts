@@ -3,53 +3,35 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { runProgram } from '../support/command.ts';
+import { afterAll, beforeAll, describe, expect, inject, it } from 'vitest';
+import { INSTALL, INSTALL_MS, makeProject, ROOT, runIn } from '../support/user-project.ts';
 
-const ROOT = resolve(import.meta.dirname, '../..');
-/** For the slowest of shared machines. */
-const INSTALL_MS = 300_000;
 const STOP_MS = 20_000;
-const INSTALL = ['install', '--prefer-offline', '--no-audit', '--no-fund', '--omit=dev'];
-
-interface Packed {
-  readonly filename: string;
-  readonly files: readonly { readonly path: string }[];
-}
 
 let directory: string;
 let program: string;
-let packed: Packed;
 
-/** Runs a program in the user's project to its end, which must be status 0. Resolves with its output. */
-async function run(command: string, args: readonly string[], cwd = directory): Promise<string> {
-  const { status, stdout, stderr } = await runProgram(command, args, { cwd, timeoutMs: INSTALL_MS });
-  expect(status, `${command} ${args.join(' ')}\n${stdout}${stderr}`).toBe(0);
-  return stdout;
+function run(command: string, args: readonly string[]): Promise<string> {
+  return runIn(directory, command, args);
 }
 
 beforeAll(async () => {
-  directory = mkdtempSync(join(tmpdir(), 'ringkeep-package-'));
+  directory = await makeProject(inject('packed').file);
   program = join(directory, 'node_modules/.bin/ringkeep');
-  const output = await run('npm', ['pack', '--json', '--silent', '--pack-destination', directory], ROOT);
-  [packed] = JSON.parse(output.slice(output.indexOf('[\n'))) as [Packed];
-  writeFileSync(join(directory, 'package.json'), '{ "name": "user", "private": true, "type": "module" }\n');
-  await run('npm', [...INSTALL, join(directory, packed.filename)]);
-}, 2 * INSTALL_MS);
+}, INSTALL_MS);
 
 afterAll(() => rmSync(directory, { recursive: true, force: true }), INSTALL_MS);
 
 describe('the packed package', () => {
   it('holds program, types, schema, documents and deployment files, and neither tests nor sources', () => {
-    const paths = packed.files.map(({ path }) => path);
+    const { paths } = inject('packed');
     const needed = [
       ...['LICENSE', 'README.md', 'CHANGELOG.md', 'bin/ringkeep.js', 'bin/package.json'],
       ...['dist/cli/main.js', 'dist/client/index.js', 'dist/client/index.d.ts', 'proto/ringkeep.proto'],
-      ...['dist/keyv/index.js', 'dist/keyv/index.d.ts'],
+      ...['dist/keyv/index.js', 'dist/keyv/index.d.ts', 'dist/package/LICENSES.txt'],
       ...['dist/bench/main.js', 'dist/bench/load/client-process.js', 'docs/BENCHMARKS.md'],
       ...['docs/GUARANTEES.md', 'docs/ERRORS.md', 'deploy/Dockerfile', 'deploy/healthcheck.mjs'],
       'docs/reference/index.html',
@@ -76,6 +58,9 @@ describe('the packed package', () => {
       "export const typed: Promise<string | undefined> = db.keyspace<string>('k').get('a');",
       "db.on('disconnect', ({ address }) => console.log(address.toUpperCase()));",
       "import { RingkeepLevel } from 'ringkeep/level';",
+      "import { startCluster, type TestNode } from 'ringkeep/testing';",
+      "export const leader: Promise<TestNode> = startCluster({ nodes: 3 }).then((c) => c.leaderOf('a'));",
+      'export const same: Promise<typeof db> = startCluster().then((c) => c.connect());',
       'interface User { name: string }',
       "const users = new RingkeepLevel<string, User>(db, { name: 'users', valueEncoding: 'json' });",
       "export const user: Promise<User | undefined> = users.sublevel<string, User>('a', {}).get('ada');",
@@ -85,12 +70,21 @@ describe('the packed package', () => {
       '// @ts-expect-error there is no such level',
       "void db.put('a', 1, { ack: 'some' });",
     ];
-    writeFileSync(join(directory, 'typed.ts'), `${source.join('\n')}\n`);
+    for (const file of ['typed.ts', 'typed.cts'])
+      writeFileSync(join(directory, file), `${source.join('\n')}\n`);
     const compiler = join(ROOT, 'node_modules/.bin/tsc');
     // As a user has it: neither flags nor type roots that bring Node's types, and libraries checked too.
-    const strict = ['--noEmit', '--strict', '--module', 'nodenext', '--target'];
-    await run(compiler, [...strict, 'es2022', 'typed.ts']);
-    await run(compiler, [...strict, 'es2023', '--exactOptionalPropertyTypes', 'typed.ts']);
+    const strict = ['--noEmit', '--strict', 'typed.ts', 'typed.cts', '--module'];
+    await run(compiler, [...strict, 'node16', '--target', 'es2022']);
+    await run(compiler, [...strict, 'nodenext', '--target', 'es2023', '--exactOptionalPropertyTypes']);
+    await run(compiler, [
+      ...strict,
+      'commonjs',
+      '--moduleResolution',
+      'node10',
+      '--ignoreDeprecations',
+      '6.0',
+    ]);
   });
 });
 

@@ -62,12 +62,12 @@ export const FAULT_WEIGHTS = Object.fromEntries(
   FAULT_KINDS.map((kind) => [kind, FAULTS[kind].weight]),
 ) as FaultWeights;
 
-/** The seeds on record in test/mutants/ are among the first so many, and were searched without `rot`. */
-const RECORDED_SEEDS = 500;
+/** The first so many seeds have no `rot`: tests rely on the paths that some of them take. */
+const PLAIN_SEEDS = 500;
 
 /** The weights of a seed for which no others are asked. */
 export function weightsOf(seed: number): FaultWeights {
-  return seed > RECORDED_SEEDS ? FAULT_WEIGHTS : { ...FAULT_WEIGHTS, rot: 0 };
+  return seed > PLAIN_SEEDS ? FAULT_WEIGHTS : { ...FAULT_WEIGHTS, rot: 0 };
 }
 
 /** A fault to come: its place in the plan, when (ms after the start), what, and the seed of its own numbers. */

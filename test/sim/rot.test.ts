@@ -58,7 +58,7 @@ describe('bad blocks', { timeout: 120_000 }, () => {
     expect(() => pathsOf(ROT)).toThrow(/, committed is |rows of \d+: without|invariant 10/);
   });
 
-  it('come unasked only in seeds above those that mutants have on record', () => {
+  it('come unasked only in seeds above 500', () => {
     expect([500, 501].map((seed) => weightsOf(seed).rot > 0)).toEqual([false, true]);
   });
 });

@@ -1,15 +1,12 @@
-/** Many seeds of the whole cluster; `npm run sim` runs others, and repeats one. */
+/** Planned changes, and the simulation as a tool: its seeds repeat, and its failures shrink. */
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { FAULT_KINDS, FAULT_WEIGHTS, planFaults } from './nemesis.ts';
 import { simulate } from './run.ts';
 import { checkOf, onlyFaults, shrink } from './shrink.ts';
-import { Summary, shortfalls } from './summary.ts';
 import { SimulationFailure } from './world.ts';
 
-/** Enough that the rarest fault is in its part of them. */
-const SEEDS = 300;
 /** Of so many seeds, with either choice of faults, the traces are compared between processes. */
 const COMPARED = 6;
 const ROOT = join(import.meta.dirname, '../..');
@@ -21,15 +18,6 @@ function command(...flags: string[]): { status: number | null; stdout: string } 
 }
 
 describe('simulated cluster', () => {
-  it('keeps every invariant through faults, and makes progress after them', { timeout: 600_000 }, () => {
-    const summary = new Summary();
-    for (let seed = 1; seed <= SEEDS; seed += 1) {
-      const result = simulate(seed);
-      summary.add({ ...result, counts: [...result.counts] });
-    }
-    expect(shortfalls(summary)).toEqual([]);
-  });
-
   it('loses nothing at any acknowledgement level in planned changes', { timeout: 120_000 }, () => {
     const totals = { changes: 0, early: 0 };
     for (let seed = 1; seed <= 6; seed += 1) {

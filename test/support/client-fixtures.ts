@@ -1,18 +1,12 @@
 /**
  * What the client's tests share: a client that ends with its test, its error, and waiting for a condition.
  */
-import { afterEach } from 'vitest';
+import { onTestFinished } from 'vitest';
 import type { AdminTransport } from '../../src/client/admin.ts';
 import { createClient, type RingkeepClient } from '../../src/client/client.ts';
 import type { Transport } from '../../src/client/link.ts';
 import type { ConnectOptions } from '../../src/client/options.ts';
 import { RingkeepError } from '../../src/common/errors.ts';
-
-const clients: RingkeepClient[] = [];
-
-afterEach(() => {
-  for (const client of clients.splice(0)) client.destroy();
-});
 
 /** Creates a client that is destroyed after the test. */
 export function clientFor(
@@ -22,7 +16,7 @@ export function clientFor(
   admin?: AdminTransport,
 ): RingkeepClient {
   const client = createClient(transport, target, options, admin);
-  clients.push(client);
+  onTestFinished(() => client.destroy());
   return client;
 }
 

@@ -27,7 +27,7 @@ const WITHOUT_INTERFACE = new Set(['GetOperation', 'DeleteOperation', 'AdminRequ
 
 describe('messages.ts', () => {
   const shapes = declaredShapes();
-  const messages = Object.entries(packageDefinition).filter(
+  const messages = Object.entries(packageDefinition()).filter(
     ([, definition]) => 'format' in definition && definition.format === 'Protocol Buffer 3 DescriptorProto',
   );
 

@@ -1,5 +1,5 @@
 /**
- * The schema: loads proto/ringkeep.proto and hands out its methods with the types of messages.ts. The file is found
+ * The schema: loads proto/ringkeep.proto at its first use and hands out its methods with the types of messages.ts. The file is found
  * from this module's own place (src/common/wire and dist/common/wire are equally deep), so it works from the sources,
  * from dist and from an installed package.
  * Decoded `bytes` are views of the received message: whoever keeps a small one for long copies it.
@@ -58,13 +58,29 @@ const LOADER_OPTIONS = {
   oneofs: true,
 } as const;
 
+function lazy<T>(make: () => T): () => T {
+  let made: T | undefined;
+  return () => {
+    made ??= make();
+    return made;
+  };
+}
+
+/** Returns an object whose members are made when they are first read. */
+function lazyMembers<T>(makers: { readonly [Name in keyof T]: () => T[Name] }): Readonly<T> {
+  const members = {} as T;
+  for (const name in makers)
+    Object.defineProperty(members, name, { enumerable: true, get: lazy(makers[name]) });
+  return members;
+}
+
 /** Everything in the schema by full name; the reflection service publishes it. */
-export const packageDefinition: PackageDefinition = loadSync(PROTO_PATH, LOADER_OPTIONS);
+export const packageDefinition = lazy((): PackageDefinition => loadSync(PROTO_PATH, LOADER_OPTIONS));
 
 const PACKAGE = 'ringkeep.v1';
 
 function lookup(name: string): AnyDefinition {
-  const definition = packageDefinition[`${PACKAGE}.${name}`];
+  const definition = packageDefinition()[`${PACKAGE}.${name}`];
   assert(definition !== undefined, `the schema has no ${name}`);
   return definition;
 }
@@ -128,9 +144,15 @@ function bounded<T>(deserialize: (bytes: Buffer) => T): (bytes: Buffer) => T {
 }
 
 function messageCodec<T>(name: string): GenericCodec<T> {
-  const definition = lookup(name);
-  assert('serialize' in definition, `${name} is a message`);
-  return definition as unknown as GenericCodec<T>;
+  const codec = lazy(() => {
+    const definition = lookup(name);
+    assert('serialize' in definition, `${name} is a message`);
+    return definition as unknown as GenericCodec<T>;
+  });
+  return {
+    serialize: (message) => codec().serialize(message),
+    deserialize: (bytes) => codec().deserialize(bytes),
+  };
 }
 
 /** Codec of the Failure in the trailer `ringkeep-failure-bin` of unary calls. */
@@ -193,13 +215,13 @@ function keyValue(): ServiceDefinition {
 }
 
 /** The services, as `addService` takes them. */
-export const services = {
-  keyValue: keyValue(),
-  topology: service('TopologyService'),
-  control: withCodecs(service('Control'), 'Attach', boundedNodeMessage, undefined),
-  replication: withCodecs(service('Replication'), 'Subscribe', undefined, hotCodecs.peerBatch),
-  admin: service('Admin'),
-} as const;
+export const services = lazyMembers({
+  keyValue,
+  topology: () => service('TopologyService'),
+  control: () => withCodecs(service('Control'), 'Attach', boundedNodeMessage, undefined),
+  replication: () => withCodecs(service('Replication'), 'Subscribe', undefined, hotCodecs.peerBatch),
+  admin: () => service('Admin'),
+});
 
 function method<Request, Response>(definition: ServiceDefinition, name: string): Method<Request, Response> {
   const found = definition[name];
@@ -208,20 +230,20 @@ function method<Request, Response>(definition: ServiceDefinition, name: string):
 }
 
 /** The methods, typed. */
-export const methods = {
-  session: method<ClientMessage, ServerMessage>(services.keyValue, 'Session'),
-  get: method<UnaryRequest, Value>(services.keyValue, 'Get'),
-  put: method<UnaryRequest, Receipt>(services.keyValue, 'Put'),
-  delete: method<UnaryRequest, Receipt>(services.keyValue, 'Delete'),
-  increment: method<UnaryRequest, Receipt>(services.keyValue, 'Increment'),
-  watch: method<Hello, TopologyMessage>(services.topology, 'Watch'),
-  attach: method<NodeMessage, ControllerMessage>(services.control, 'Attach'),
-  subscribe: method<Hello, PeerBatch>(services.replication, 'Subscribe'),
-  status: method<{ hello: Hello | null }, StatusReply>(services.admin, 'Status'),
-  giveUp: method<GiveUpRequest, GiveUpReply>(services.admin, 'GiveUp'),
-  hashPartition: method<HashRequest, HashReply>(services.admin, 'HashPartition'),
-  setAck: method<SetAckRequest, AckDefaults>(services.admin, 'SetAck'),
-  moves: method<MovesRequest, MovesReply>(services.admin, 'Moves'),
-  hot: method<HotRequest, HotReply>(services.admin, 'Hot'),
-  scrub: method<ScrubRequest, ScrubReply>(services.admin, 'Scrub'),
-} as const;
+export const methods = lazyMembers({
+  session: () => method<ClientMessage, ServerMessage>(services.keyValue, 'Session'),
+  get: () => method<UnaryRequest, Value>(services.keyValue, 'Get'),
+  put: () => method<UnaryRequest, Receipt>(services.keyValue, 'Put'),
+  delete: () => method<UnaryRequest, Receipt>(services.keyValue, 'Delete'),
+  increment: () => method<UnaryRequest, Receipt>(services.keyValue, 'Increment'),
+  watch: () => method<Hello, TopologyMessage>(services.topology, 'Watch'),
+  attach: () => method<NodeMessage, ControllerMessage>(services.control, 'Attach'),
+  subscribe: () => method<Hello, PeerBatch>(services.replication, 'Subscribe'),
+  status: () => method<{ hello: Hello | null }, StatusReply>(services.admin, 'Status'),
+  giveUp: () => method<GiveUpRequest, GiveUpReply>(services.admin, 'GiveUp'),
+  hashPartition: () => method<HashRequest, HashReply>(services.admin, 'HashPartition'),
+  setAck: () => method<SetAckRequest, AckDefaults>(services.admin, 'SetAck'),
+  moves: () => method<MovesRequest, MovesReply>(services.admin, 'Moves'),
+  hot: () => method<HotRequest, HotReply>(services.admin, 'Hot'),
+  scrub: () => method<ScrubRequest, ScrubReply>(services.admin, 'Scrub'),
+});

@@ -62,7 +62,7 @@ export class StandardServices {
     });
     addLazily(server, REFLECTION, (target) => {
       const library: typeof import('@grpc/reflection') = load('@grpc/reflection');
-      new library.ReflectionService(packageDefinition).addToServer(target);
+      new library.ReflectionService(packageDefinition()).addToServer(target);
     });
   }
 

@@ -1,0 +1,87 @@
+/** The released build as it was packed, in one cluster with the present one: nodes, routers, clients and commands of both. */
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { underLoad } from '../support/faults.ts';
+import { type ClusterProcess, prepareCluster } from '../support/processes.ts';
+import { expectEqualReplicas } from '../support/replicas.ts';
+import { INSTALL_MS, makeProject, ROOT, runIn } from '../support/user-project.ts';
+
+const PARTITIONS = 6;
+const EXPORTS = `for (const name of ['ringkeep', 'ringkeep/keyv', 'ringkeep/level'])
+  for (const key of Object.keys(await import(name))) console.log(name, key);`;
+const PROGRAM = `
+import { connect } from 'ringkeep';
+const [url, mode] = process.argv.slice(1);
+const client = connect(url, { mode, requestTimeoutMs: 60_000 });
+const db = client.keyspace('of-' + process.pid);
+const watch = db.watch('k');
+await watch.ready();
+await db.putMany([...'abcdefgh'].map((key) => ['k' + key, { key }]), { ack: 'all' });
+const told = [];
+for await (const { key } of watch) if (told.push(key) === 8) break;
+const lock = await db.lock('n', { ttlMs: 60_000 });
+const { applied } = await db.batch([{ type: 'increment', key: 'n', delta: 2 }], { ifFence: lock.fence });
+const refused = await db.increment('ka').catch(({ code }) => code);
+console.log(JSON.stringify([applied, refused, await db.get('n', { read: 'quorum' }), await db.count('k'), new Set(told).size]));
+await client.close();`;
+
+let project: string;
+let released: string;
+
+beforeAll(async () => {
+  project = await makeProject(join(ROOT, 'test/golden/ringkeep-642f510.tgz'));
+  released = join(project, 'node_modules/ringkeep');
+}, INSTALL_MS);
+afterAll(() => rmSync(project, { recursive: true, force: true }));
+
+/** Runs Node in the released package, then in the present one; resolves with what each has printed. */
+async function inBoth(...args: string[]): Promise<[string, string]> {
+  return [await runIn(released, process.execPath, args), await runIn(ROOT, process.execPath, args)];
+}
+
+async function expectBothServed(url: string, keyspace: string): Promise<void> {
+  for (const mode of ['routed', 'direct'])
+    for (const printed of await inBoth('--input-type=module', '-e', PROGRAM, url, mode))
+      expect(JSON.parse(printed)).toEqual([true, 'NOT_A_COUNTER', 2, 8, 8]);
+  const command = (...args: string[]) => inBoth('bin/ringkeep.js', ...args, '--url', url);
+  await command('put', 'user', '{"name":"Ada"}', '--keyspace', keyspace);
+  expect(await command('incr', 'n', '--keyspace', keyspace)).toEqual(['1\n', '2\n']);
+  for (const args of [['get', 'user', '--json'], ['scan']]) {
+    const [then, now] = await command(...args, '--keyspace', keyspace);
+    expect(then).toContain('Ada');
+    expect(now).toBe(then);
+  }
+  for (const printed of await command('status', '--json')) expect(JSON.parse(printed).nodes).toHaveLength(3);
+}
+
+it('exports all that the released package did', async () => {
+  const [then, now] = await inBoth('--input-type=module', '-e', EXPORTS);
+  expect(now.split('\n')).toEqual(expect.arrayContaining(['ringkeep connect', ...then.split('\n')]));
+});
+
+it('serves both builds in a cluster of both, while each process changes to the other one', {
+  timeout: 300_000,
+}, async () => {
+  const cluster = await prepareCluster({ partitions: PARTITIONS });
+  const old = new Set<ClusterProcess>([cluster.router, cluster.node('n1'), cluster.node('n2')]);
+  for (const member of cluster.processes)
+    member.surround((launch) =>
+      old.has(member) ? { ...launch, args: launch.args.with(0, join(released, 'bin/ringkeep.js')) } : launch,
+    );
+  await cluster.start();
+  await cluster.whenHealthy();
+  await expectBothServed(cluster.url, 'before');
+  const change = async (): Promise<void> => {
+    for (const member of cluster.processes) {
+      await member.kill(member.name === 'n2' ? 'SIGKILL' : 'SIGTERM');
+      if (!old.delete(member)) old.add(member);
+      await member.start();
+      await cluster.whenHealthy();
+    }
+  };
+  const load = await underLoad(cluster, PARTITIONS, change, { requestTimeoutMs: 60_000 });
+  expect([...load.failures]).toEqual([]);
+  await expectBothServed(cluster.url, 'after');
+  await expectEqualReplicas(cluster, PARTITIONS);
+});

@@ -1,0 +1,23 @@
+/** Packs the package, once for all tests of this folder. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { TestProject } from 'vitest/node';
+import { ROOT, runIn } from '../support/user-project.ts';
+
+declare module 'vitest' {
+  interface ProvidedContext {
+    /** The tarball, and what is in it. */
+    packed: { file: string; paths: string[] };
+  }
+}
+
+export async function setup(project: TestProject): Promise<() => void> {
+  const directory = mkdtempSync(join(tmpdir(), 'ringkeep-packed-'));
+  const output = await runIn(ROOT, 'npm', ['pack', '--json', '--silent', '--pack-destination', directory]);
+  const [{ filename, files }]: [{ filename: string; files: { path: string }[] }] = JSON.parse(
+    output.slice(output.indexOf('[\n')),
+  );
+  project.provide('packed', { file: join(directory, filename), paths: files.map(({ path }) => path) });
+  return () => rmSync(directory, { recursive: true });
+}

@@ -1,0 +1,125 @@
+/** The recipes of docs/TESTING.md as they stand there, on the packed package, under each runner that users have. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, inject, it } from 'vitest';
+import { runProgram } from '../support/command.ts';
+import { INSTALL_MS, makeProject, ROOT, runIn } from '../support/user-project.ts';
+
+const PAGE = readFileSync(join(ROOT, 'docs/TESTING.md'), 'utf8');
+const RECIPES = [...PAGE.matchAll(/```js\n(.*?)```/gs)].map(([, code]) => code).join('\n');
+const MORE = `
+import { connect, RingkeepError } from 'ringkeep';
+test('the plain SDK, on disks', async () => {
+  const other = await startCluster({ storage: 'disk' });
+  const plain = connect(other.url);
+  const now = new Date();
+  await plain.put(Uint8Array.of(1), { now, bytes: Buffer.of(1) });
+  await other.node('n1').restart();
+  assert.equal((await plain.get(Buffer.of(1))).now.getTime(), now.getTime());
+  await other.close();
+  await assert.rejects(plain.get('a', { timeoutMs: 100 }), RingkeepError);
+  await assert.rejects(other.clear(), RingkeepError);
+  await plain.close();
+});`;
+const FORGETFUL = `import { after, before, beforeEach, test } from 'node:test';
+import { startCluster } from 'ringkeep/testing';
+test('forgets', async () => void (await startCluster()));`;
+
+const HOOKS = 'afterAll as after, beforeAll as before, beforeEach, test';
+const JEST = [
+  'node_modules/jest/bin/jest.js',
+  '--testTimeout=60000',
+  '--testMatch=**/*.test.*',
+  '--runTestsByPath',
+];
+const RUNNERS = [
+  {
+    name: 'node:test',
+    args: ['--test', '--test-reporter=tap'],
+    head: "import { after, before, beforeEach, mock, test } from 'node:test';",
+    fake: 'mock.timers.enable();',
+    passed: /# pass 7\n/,
+  },
+  {
+    name: 'Vitest',
+    args: ['node_modules/vitest/vitest.mjs', 'run', '--testTimeout=60000'],
+    head: `import { ${HOOKS}, vi } from 'vitest';`,
+    fake: 'vi.useFakeTimers();',
+  },
+  {
+    name: 'Jest with ES modules',
+    args: ['--experimental-vm-modules', ...JEST],
+    head: `import { ${HOOKS}, jest } from '@jest/globals';`,
+    fake: 'jest.useFakeTimers();',
+  },
+  {
+    name: 'Jest with CommonJS',
+    args: JEST,
+    head: 'const [after, before] = [afterAll, beforeAll];',
+    // Here even before the package is loaded.
+    fake: 'jest.useFakeTimers();',
+    extension: 'cjs',
+  },
+];
+
+let cwd: string;
+const env = { PATH: process.env.PATH, NO_COLOR: '1' };
+
+beforeAll(async () => {
+  cwd = await makeProject(inject('packed').file, 'jest@30', 'vitest@4.1');
+}, INSTALL_MS);
+afterAll(() => rmSync(cwd, { recursive: true, force: true }), INSTALL_MS);
+
+describe.each(RUNNERS)('under $name', { timeout: 120_000 }, (runner) => {
+  const { args, head, fake, extension = 'mjs', passed = /Tests:? +7 passed/ } = runner;
+
+  /** Writes a file of tests in the runner's words; returns the arguments that run it. */
+  function write(name: string, source: string, first = ''): string[] {
+    const code = source.replace(/^import .* from 'node:test';/m, head + first);
+    const required = code.replace(/^import (.*) from (.*);/gm, 'const $1 = require($2);');
+    const file = `${name}.test.${extension}`;
+    writeFileSync(join(cwd, file), extension === 'cjs' ? required : code);
+    return [...args, file];
+  }
+
+  it.each([
+    ['real', ''],
+    ['fake', fake],
+  ])('the recipes pass with %s timers, and the run ends by itself', async (name, first) => {
+    const { status, stdout, stderr } = await runProgram(
+      process.execPath,
+      write(name, RECIPES + MORE, first),
+      { cwd, env },
+    );
+    expect(stdout + stderr).toMatch(passed);
+    expect(stdout + stderr).not.toMatch(/still open|did not exit|torn down/);
+    expect(status, stdout + stderr).toBe(0);
+  });
+
+  it('a cluster that was forgotten is named', async () => {
+    const child = spawn(process.execPath, write('forgetful', FORGETFUL), { cwd, env, detached: true });
+    const closed = once(child, 'close');
+    let output = '';
+    for (const stream of [child.stdout, child.stderr])
+      stream.on('data', (chunk) => {
+        output += chunk;
+      });
+    try {
+      await expect
+        .poll(() => output, { timeout: 30_000 })
+        .toMatch(/still open.*\n.*ringkeep:.*started\n.*forgetful\.test/);
+    } finally {
+      if (child.exitCode === null) process.kill(-child.pid!, 'SIGKILL');
+      await closed;
+    }
+  });
+});
+
+it('`import` and `require` give the same of every export', { timeout: 60_000 }, async () => {
+  const source = `for (const name of ['', '/keyv', '/level', '/testing'])
+    import('ringkeep' + name).then((all) => assert.deepStrictEqual({ ...all }, { ...require('ringkeep' + name) }));
+    console.log(require('ringkeep').RingkeepError === require('ringkeep/testing').RingkeepError)`;
+  expect(await runIn(cwd, process.execPath, ['-e', source])).toContain('true');
+});
