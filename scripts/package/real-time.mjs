@@ -10,8 +10,32 @@ import { runInNewContext, runInThisContext } from 'node:vm';
 const main = runInThisContext('globalThis');
 
 export { performance } from 'node:perf_hooks';
-export const { setTimeout, clearTimeout, setInterval, clearInterval, setImmediate, clearImmediate } = timers;
-export const { setTimeout: delay, setImmediate: nextTurn } = promises;
+
+let hasWarned = false;
+
+/** The mock of node:test replaces Node's own modules too, by bound functions. If it came first, there is no real timer until its reset. */
+function take(from, name) {
+  const isMocked = () => from[name].name.startsWith('bound ');
+  if (!isMocked()) return from[name];
+  return (...values) => {
+    if (isMocked() && !hasWarned) {
+      hasWarned = true;
+      main.process.emitWarning(
+        'ringkeep stands still under mocked timers: import it before mock.timers.enable()',
+      );
+    }
+    return from[name](...values);
+  };
+}
+
+export const setTimeout = take(timers, 'setTimeout');
+export const clearTimeout = take(timers, 'clearTimeout');
+export const setInterval = take(timers, 'setInterval');
+export const clearInterval = take(timers, 'clearInterval');
+export const setImmediate = take(timers, 'setImmediate');
+export const clearImmediate = take(timers, 'clearImmediate');
+export const delay = take(promises, 'setTimeout');
+export const nextTurn = take(promises, 'setImmediate');
 export const { queueMicrotask } = main;
 export const { nextTick, hrtime } = main.process;
 export const RealDate = String(globalThis.Date.now).includes('[native code]')

@@ -253,7 +253,7 @@ export class RingkeepClient {
       codec: checkCodec(options.codec, this.#options.codec),
       ack: checkAck(options.ack, this.#options.ack),
       requestTimeoutMs: this.#options.requestTimeoutMs,
-      clock: leaseClockAt(this.#options.endpoints),
+      clock: () => leaseClockAt(this.#options.endpoints),
       ending: this.#ending.signal,
       turns: this.#turns,
       cache: null,
@@ -285,6 +285,11 @@ export class RingkeepClient {
   async partitions(): Promise<number> {
     if (this.#engine.cluster.partitions === 0) await this.ready();
     return this.#engine.cluster.partitions;
+  }
+
+  /** @internal Whether a write has not ended yet. */
+  get isWriting(): boolean {
+    return [...this.#engine.open].some(({ isWrite }) => isWrite);
   }
 
   /**

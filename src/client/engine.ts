@@ -79,8 +79,8 @@ export class Engine implements RoutesHost, LinkSink {
   }
 
   /** Operations that have not ended. */
-  get openCount(): number {
-    return this.#open.size;
+  get open(): ReadonlySet<Operation> {
+    return this.#open;
   }
 
   // ------------------------------------------------------------ from the caller

@@ -26,7 +26,7 @@ export interface KeyspaceContext {
   /** Null: the cluster's default. */
   readonly ack: Ack | null;
   readonly requestTimeoutMs: number;
-  readonly clock: LeaseClock;
+  readonly clock: () => LeaseClock;
   /** Aborted when the client is closed: what goes on by itself ends. */
   readonly ending: AbortSignal;
   /** Whose turn it is to ask for news. */

@@ -22,10 +22,18 @@ export const processLeaseClock: LeaseClock = {
   },
 };
 
-/** Of the clusters in this process, by each of their addresses. */
-export const steeredClocks = new Map<string, LeaseClock>();
+const STEERED = Symbol.for('ringkeep.steeredClocks');
+/** Global, since a runner may load the package anew for the program under test. */
+const shared = globalThis as { [STEERED]?: Map<string, LeaseClock> };
 
-/** Returns the clock of the cluster at these addresses. */
+/** Returns those of the clusters in this process, by each of their addresses. */
+export function steeredClocks(): Map<string, LeaseClock> {
+  shared[STEERED] ??= new Map();
+  return shared[STEERED];
+}
+
+/** Returns the clock of the cluster that is at these addresses now. */
 export function leaseClockAt(endpoints: readonly string[]): LeaseClock {
-  return steeredClocks.get(endpoints[0]!) ?? processLeaseClock;
+  for (const [address, clock] of shared[STEERED] ?? []) if (endpoints.includes(address)) return clock;
+  return processLeaseClock;
 }

@@ -129,7 +129,7 @@ export async function takeLease(
   { requestTimeoutMs, clock }: KeyspaceContext,
 ): Promise<Lease> {
   const [ttlMs, patience] = times('lease', options, requestTimeoutMs);
-  return acquired(await acquire(leaseClaim(rows, key, value, ttlMs), ttlMs, clock, patience, true));
+  return acquired(await acquire(leaseClaim(rows, key, value, ttlMs), ttlMs, clock(), patience, true));
 }
 
 /** See `Keyspace.lock`. */
@@ -140,7 +140,7 @@ export async function takeLock(
   { requestTimeoutMs, clock }: KeyspaceContext,
 ): Promise<Lock> {
   const [ttlMs, patience] = times('lock', options, requestTimeoutMs);
-  return acquired(await acquire(lockClaim(rows, name, ttlMs), ttlMs, clock, patience, true));
+  return acquired(await acquire(lockClaim(rows, name, ttlMs), ttlMs, clock(), patience, true));
 }
 
 /** See `Keyspace.tryLock`. */
@@ -151,7 +151,7 @@ export async function tryLock(
   { requestTimeoutMs, clock }: KeyspaceContext,
 ): Promise<Lock | null> {
   const [ttlMs, patience] = times('tryLock', options, requestTimeoutMs);
-  return acquire(lockClaim(rows, name, ttlMs), ttlMs, clock, patience, false);
+  return acquire(lockClaim(rows, name, ttlMs), ttlMs, clock(), patience, false);
 }
 
 function acquired<L>(lease: L | null): L {

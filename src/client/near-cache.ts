@@ -125,7 +125,7 @@ export class NearCache {
   }
 
   #known(name: string): StoredEntry | undefined {
-    const { leaps } = this.#context.clock;
+    const { leaps } = this.#context.clock();
     if (leaps !== this.#leaps) for (const each of this.#entries.keys()) this.#drop(each);
     this.#leaps = leaps;
     const cached = this.#entries.get(name);

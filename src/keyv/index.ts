@@ -165,7 +165,8 @@ export class KeyvRingkeep {
     const isThere = async (key: string): Promise<boolean> => {
       const entry = await entries.getEntry(key);
       // A value goes a moment after its time. Keyv checks that of those that it reads; here it sees none.
-      return entry !== undefined && (entry.expiresAt === null || entry.expiresAt > Date.now());
+      // The clock that Keyv goes by, also where a test has replaced it.
+      return entry !== undefined && (entry.expiresAt === null || entry.expiresAt > globalThis.Date.now());
     };
     return this.#each(keys, isThere, false);
   }

@@ -23,6 +23,14 @@ export interface ClusterOptions {
   readonly metrics?: boolean | undefined;
 }
 
+/** Which reply is lost, and how. */
+export interface LossOptions {
+  /** Only a write of this key counts, by itself or in a batch; default: any, taking a lock too. */
+  readonly key?: Key;
+  /** The client's own second attempt is answered, so its call succeeds; default false. */
+  readonly retried?: boolean;
+}
+
 /** A storage node. What breaks it resolves as soon as it is broken, before any failover; what mends it, when the cluster has settled. */
 export interface TestNode {
   /** `n1`, `n2` and so on. */
@@ -76,15 +84,15 @@ export interface TestCluster extends AsyncDisposable {
   heal(): Promise<void>;
   /**
    * The next write that takes effect is not acknowledged: its call rejects at once with DEADLINE_EXCEEDED and the outcome `unknown`.
-   * With `retried` among the `options`, the client's own second attempt is answered. Renewals of leases do not count.
+   * Renewals of leases do not count.
    */
-  loseNextReply(options?: { readonly retried?: boolean }): Promise<void>;
+  loseNextReply(options?: LossOptions): Promise<void>;
   /** Resolves when the router knows who is there, and every partition that can have a leader has one. */
   settle(): Promise<void>;
   /** Returns the time of the cluster in ms since 1970, which `expiresAt` of entries is in. */
   now(): number;
   /**
-   * Lets `ms` pass at once, for the nodes and for their clients in this process, as if all had slept: a lease that is shorter is lost.
+   * Lets `ms` pass at once, for the nodes and for their clients in this process, as if all had slept: a lease with less time left is lost.
    * Resolves when what has run out is gone, wherever writes are possible. No request times out by it, and no failover comes of it.
    */
   advance(ms: number): Promise<void>;

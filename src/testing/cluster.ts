@@ -16,7 +16,7 @@ import { createRandom, type Random } from '../common/random.ts';
 import type { Services } from '../common/wire/contract.ts';
 import type { Leadership } from '../node/core/leadership.ts';
 import { type RunningRouter, startRouter } from '../router/router.ts';
-import type { TestCluster, TestNode } from './api.ts';
+import type { LossOptions, TestCluster, TestNode } from './api.ts';
 import { intercept } from './intercept.ts';
 import { LostReplies } from './lost-replies.ts';
 import { Network, ROUTER } from './network.ts';
@@ -34,9 +34,11 @@ const CONTROLLER = { settleMs: 200 };
 const EAGER_MS = 20;
 const POLL_MS = 2;
 const GIVE_UP_MS = 30_000;
-/** A renewal that takes longer is held up by a fault. */
-const RENEWAL_MS = 1_000;
-const LOSS_NAMES = new Set(['retried']);
+/** Writes of clients that take longer are held up by a fault, or never end. */
+const WRITES_MS = 2_000;
+/** Sockets that were told to close have done so after so many turns of the event loop. */
+const CLOSING_TURNS = 8;
+const LOSS_NAMES = new Set(['key', 'retried']);
 
 export class LocalCluster implements TestCluster {
   url = '';
@@ -130,10 +132,13 @@ export class LocalCluster implements TestCluster {
     await this.settle();
   }
 
-  loseNextReply(options: { readonly retried?: boolean } = {}): Promise<void> {
+  loseNextReply(options: LossOptions = {}): Promise<void> {
     return this.#order(() => {
       checkNames('loseNextReply', options, LOSS_NAMES);
-      this.#lost.orders.push({ retried: options.retried === true });
+      this.#lost.orders.push({
+        key: options.key === undefined ? null : encodeKey(options.key),
+        retried: options.retried === true,
+      });
     });
   }
 
@@ -147,11 +152,12 @@ export class LocalCluster implements TestCluster {
 
   advance(ms: number): Promise<void> {
     return this.#order(async () => {
+      const isRenewing = () => this.#clock.underWay > 0;
       const leapMs = span('advance', ms, 10 * TTL_MS_MAX);
-      await this.#whenRenewed();
+      await this.#whileWriting(isRenewing);
       this.#clock.leap(leapMs);
       const time = this.now();
-      await this.#whenRenewed();
+      await this.#whileWriting(isRenewing);
       await this.#until(async () => {
         const missing = this.#overview.missing();
         const due = await Promise.all(this.#overview.led().map((led) => hasDue(led, time)));
@@ -167,6 +173,8 @@ export class LocalCluster implements TestCluster {
       this.#network.heal();
       for (const node of this.#nodes.values()) await node.endFaults();
       await this.settle();
+      await this.#whileWriting(() => this.#clients.some(({ isWriting }) => isWriting));
+      this.#clock.endLeases();
       await this.#unsaltAll();
       await this.#emptyAll();
       this.#clock.leap(0);
@@ -219,8 +227,8 @@ export class LocalCluster implements TestCluster {
       settle: () => this.settle(),
       failed: (id, error) => this.#failed(id, error),
     });
-    this.#nodes.set(node.id, node);
     await node.start();
+    this.#nodes.set(node.id, node);
     return node;
   }
 
@@ -268,9 +276,9 @@ export class LocalCluster implements TestCluster {
     }
   }
 
-  #whenRenewed(): Promise<void> {
-    const latest = performance.now() + RENEWAL_MS;
-    return this.#until(() => (this.#clock.underWay > 0 && performance.now() < latest ? 'renewals' : null));
+  #whileWriting(isWriting: () => boolean): Promise<void> {
+    const latest = performance.now() + WRITES_MS;
+    return this.#until(() => (isWriting() && performance.now() < latest ? 'clients write' : null));
   }
 
   async #unsaltAll(): Promise<void> {
@@ -308,11 +316,11 @@ export class LocalCluster implements TestCluster {
     for (const client of this.#clients) client.destroy();
     await this.#orders;
     this.#clock.close();
-    await Promise.all([this.#router?.kill(), ...[...this.#nodes.values()].map((node) => node.end())]);
+    await Promise.all([this.#router?.kill(), ...[...this.#nodes.values()].map((node) => node.end())]).finally(
+      () => this.#removeFiles(),
+    );
     this.#network.heal();
-    this.#removeFiles();
-    // Sockets that were told to close do so within the next turns.
-    for (let turn = 0; turn < 8; turn++) await nextTurn();
+    for (let turn = 0; turn < CLOSING_TURNS; turn++) await nextTurn();
     if (this.#failure !== undefined) throw this.#failure;
   }
 

@@ -29,4 +29,4 @@ export async function startCluster(options: ClusterOptions = {}): Promise<TestCl
 }
 
 export { RingkeepError } from '../common/errors.ts';
-export type { ClusterOptions, TestCluster, TestNode } from './api.ts';
+export type { ClusterOptions, LossOptions, TestCluster, TestNode } from './api.ts';

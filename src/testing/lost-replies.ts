@@ -1,4 +1,5 @@
 /** Takes the receipts of writes away on their last hop. The client is told at once what it would conclude when its time is over. */
+import { bytesEqual } from '../common/bytes.ts';
 import { RingkeepError } from '../common/errors.ts';
 import { toFailure } from '../common/failure.ts';
 import { REQUEST_TIMEOUT_MS_MAX } from '../common/limits.ts';
@@ -12,28 +13,28 @@ function isWrite({ sequence, operation, condition }: Request): boolean {
 
 export class LostReplies {
   /** The losses to come. */
-  orders: { readonly retried: boolean }[] = [];
+  orders: { readonly key: Uint8Array | null; readonly retried: boolean }[] = [];
 
   /** Returns the sessions of a server, with losses for those of clients. */
   before(handler: KeyValueHandler): KeyValueHandler {
     return {
       onSession: (peer, connection) => {
         if (peer.hello.role === 'router') return handler.onSession(peer, connection);
-        /** Ids of the writes that have come after an order. */
-        const writes = new Set<number>();
+        /** The writes that have come after an order, by id. */
+        const writes = new Map<number, Request>();
         const sink = handler.onSession(peer, {
           get bufferedBytes() {
             return connection.bufferedBytes;
           },
-          reply: (replies) =>
-            connection.reply(replies.map((reply) => (writes.delete(reply.id) ? this.#lose(reply) : reply))),
+          reply: (replies) => connection.reply(replies.map((reply) => this.#pass(reply, writes))),
           goaway: () => connection.goaway(),
           fail: (error) => connection.fail(error),
           close: () => connection.close(),
         });
         return {
           onRequests: (requests) => {
-            if (this.orders.length > 0) for (const { id } of requests.filter(isWrite)) writes.add(id);
+            if (this.orders.length > 0)
+              for (const write of requests.filter(isWrite)) writes.set(write.id, write);
             sink.onRequests(requests);
           },
           onCancels: (ids) => sink.onCancels(ids),
@@ -44,9 +45,16 @@ export class LostReplies {
     };
   }
 
-  #lose(reply: Reply): Reply {
-    const order = reply.receipt?.conditionFailed === false ? this.orders.shift() : undefined;
+  #pass(reply: Reply, writes: Map<number, Request>): Reply {
+    const write = writes.get(reply.id);
+    writes.delete(reply.id);
+    if (write === undefined || reply.receipt?.conditionFailed !== false) return reply;
+    const items = write.batch?.items ?? [write];
+    const order = this.orders.find(
+      ({ key }) => key === null || items.some((item) => bytesEqual(item.key, key)),
+    );
     if (order === undefined) return reply;
+    this.orders = this.orders.filter((other) => other !== order);
     const details = order.retried ? {} : { retryAfterMs: REQUEST_TIMEOUT_MS_MAX + 1 };
     const error = new RingkeepError(
       'DEADLINE_EXCEEDED',

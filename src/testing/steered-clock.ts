@@ -29,7 +29,7 @@ export class SteeredClock implements LeaseClock {
 
   /** Clients of this address go by it from now on. */
   steer(address: string): void {
-    steeredClocks.set(address, this);
+    steeredClocks().set(address, this).set(address.replace('127.0.0.1', 'localhost'), this);
   }
 
   /** Moves on, and runs what is due then. */
@@ -40,9 +40,13 @@ export class SteeredClock implements LeaseClock {
   }
 
   /** Leases that are still held are lost. */
-  close(): void {
-    for (const [address, clock] of steeredClocks) if (clock === this) steeredClocks.delete(address);
+  endLeases(): void {
     this.#runUntil(Number.POSITIVE_INFINITY);
+  }
+
+  close(): void {
+    for (const [address, clock] of steeredClocks()) if (clock === this) steeredClocks().delete(address);
+    this.endLeases();
   }
 
   /** The latest first: a lease that has ended is not renewed. */
@@ -69,7 +73,6 @@ export class SteeredClock implements LeaseClock {
   async #run(timer: Timer): Promise<void> {
     this.#timers.delete(timer);
     this.underWay++;
-    await timer.run();
-    this.underWay--;
+    await Promise.resolve(timer.run()).finally(() => this.underWay--);
   }
 }

@@ -69,7 +69,8 @@ describe.each(['routed', 'direct'] as const)('for a %s client', (mode) => {
     const lost = { code: 'DEADLINE_EXCEEDED', outcome: 'unknown', retryAfterMs: undefined };
     await expect(db.increment('n', 1, { idempotencyKey: 'i' })).rejects.toMatchObject(lost);
     expect(await db.increment('n', 1, { idempotencyKey: 'i' })).toMatchObject({ value: 1, repeated: true });
-    await cluster.loseNextReply({ retried: true });
+    await cluster.loseNextReply({ key: 'n', retried: true });
+    expect(await db.put('other', 1)).toMatchObject({ duplicate: false });
     expect(await db.increment('n')).toMatchObject({ value: 2, duplicate: true });
   });
 });

@@ -47,6 +47,15 @@ describe('startCluster', () => {
   });
 });
 
+it('says why it stands still if node:test has mocked the timers before it was loaded', async () => {
+  const source = `require('node:test').mock.timers.enable();
+    require('ringkeep/testing').startCluster();
+    process.on('warning', ({ message }) => message.includes('ringkeep') && process.exit());`;
+  expect((await runProgram(process.execPath, ['-e', source])).stderr).toContain(
+    'import it before mock.timers.enable()',
+  );
+});
+
 describe('advance', () => {
   it('ends what is due and nothing else, without a failover, and clients write on', async () => {
     const cluster = await openCluster();
@@ -65,7 +74,7 @@ describe('advance', () => {
 
   it('lets a lock be renewed in short steps and lost in a long one, whoever has made the client', async () => {
     const [cluster, other] = await Promise.all([openCluster(), openCluster({ nodes: 1 })]);
-    await using db = connect(cluster.url);
+    await using db = connect(cluster.url.replace('127.0.0.1', 'localhost'));
     const lock = await db.lock('job', { ttlMs: 100_000 });
     const elsewhere = await other.connect().lock('job', { ttlMs: 100_000 });
     await cluster.loseNextReply();
@@ -105,13 +114,14 @@ describe('clear', () => {
       await cached.put('a', 1);
       await eventually('a hit', async () => ((await cached.get('a')) && cached.cacheFigures!.hits) || null);
       await db.increment('n', 1, { idempotencyKey: 'i' });
-      await db.lock('job');
+      const lock = await db.lock('job');
       await db.put('hot', 1);
       await db.admin.salt('hot', { copies: 2 });
       await db.admin.saltCounter('visits', { copies: 2 });
       for (let add = 0; add < 10; add++) await db.add('visits');
       await db.put('early', 1, { ack: 'leader' });
       await cluster.clear();
+      expect(lock.held).toBe(false);
       expect(await cached.get('a')).toBeUndefined();
       for (const key of ['hot', 'visits', 'early', '{one}0'])
         expect(await db.get(key, { read: 'stale' })).toBeUndefined();
@@ -125,7 +135,7 @@ describe('clear', () => {
     },
   );
 
-  it('ends all faults', async () => {
+  it('ends all faults, and removes what they had held up', async () => {
     const cluster = await openCluster();
     const db = cluster.connect();
     await db.put('a', 1);
@@ -134,7 +144,9 @@ describe('clear', () => {
     await cluster.node('n3').fillDisk();
     await cluster.split(['n1'], ['n2'], ['n3']);
     await cluster.loseNextReply();
+    const heldUp = db.put('a', 3);
     await cluster.clear();
+    await heldUp;
     expect(await db.put('a', 2, { ifAbsent: true, ack: 'all' })).toMatchObject({ applied: true });
   });
 });
