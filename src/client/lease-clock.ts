@@ -34,6 +34,8 @@ export function steeredClocks(): Map<string, LeaseClock> {
 
 /** Returns the clock of the cluster that is at these addresses now. */
 export function leaseClockAt(endpoints: readonly string[]): LeaseClock {
-  for (const [address, clock] of shared[STEERED] ?? []) if (endpoints.includes(address)) return clock;
+  const clocks = shared[STEERED];
+  if (clocks === undefined) return processLeaseClock;
+  for (const [address, clock] of clocks) if (endpoints.includes(address)) return clock;
   return processLeaseClock;
 }

@@ -7,7 +7,7 @@ import { NO_BYTES } from '../common/bytes.ts';
 import { BATCH_OPERATIONS_MAX, CLIENT_ID_BYTES, MESSAGE_BYTES_TARGET } from '../common/limits.ts';
 import { type Command, NO_CONDITION } from '../node/core/entry.ts';
 import * as layout from '../node/core/layout.ts';
-import { isSubKey } from '../node/core/sub-rows.ts';
+import { SUB_ROWS } from '../node/core/sub-rows.ts';
 import { keyAfter, type Page, type PageRange } from '../node/store.ts';
 import type { Led } from './overview.ts';
 
@@ -52,10 +52,12 @@ export class Eraser {
     let last = log.lastIndex;
     while (!isDecided(led, last)) yield 'earlier writes are not committed';
     const range = layout.storeRange(partition, machine.generation, layout.TABLE_VALUES);
+    // Sub-counters come last, and stay: closed ones keep late orders out.
+    const to = layout.storeKey(partition, machine.generation, layout.TABLE_VALUES, SUB_ROWS);
     for (let from: Uint8Array | null = range.from; from !== null; ) {
-      const { rows, more }: Page = await read(led, { ...PAGE, from, to: range.to });
+      const { rows, more }: Page = await read(led, { ...PAGE, from, to });
       yield 'keys are left';
-      const keys = rows.map(({ key }) => key.subarray(range.from.length)).filter((key) => !isSubKey(key));
+      const keys = rows.map(({ key }) => key.subarray(range.from.length));
       const items = keys.map((key) => ({ kind: 'delete', key, condition: NO_CONDITION }) as const);
       if (items.length > 0) last = this.#append(led, { kind: 'batch', items });
       while (!isDecided(led, last)) yield 'the deletions are not committed';

@@ -95,8 +95,3 @@ export function incrementOf(command: Command): Extract<KeyCommand, { kind: 'incr
   const write = command.kind === 'once' ? command.write : command;
   return write.kind === 'increment' ? write : null;
 }
-
-/** Tells whether a user key is that of a sub-counter, open or closed. */
-export function isSubKey(key: Uint8Array): boolean {
-  return key[0] === RECORD_MARK && key[1] === RECORD_MARK;
-}
