@@ -1,5 +1,5 @@
 /**
- * Prints `PASSED FAILED SKIPPED` of a vitest JSON report, and appends to a summary the failed tests with the first lines of their
+ * Prints `PASSED FAILED SKIPPED` of a vitest JSON report, and appends to a summary the failed tests with the first and last lines of their
  * messages and the files that took longest: `node count-tests.mjs REPORT STATUS SUMMARY`, STATUS being the exit status of the run.
  * INVARIANT: a run that did not succeed, or left no report, has at least one failure.
  */
@@ -14,8 +14,9 @@ const SLOW_MS = 20_000;
 const lines = [];
 const tell = (name, message) => {
   lines.push(`FAILED ${name}`);
-  for (const line of String(message).split('\n').slice(0, MESSAGE_LINES))
-    lines.push(`    ${line.slice(0, 400)}`);
+  const told = String(message).split('\n');
+  if (told.length > 2 * MESSAGE_LINES) told.splice(MESSAGE_LINES, told.length - 2 * MESSAGE_LINES, '...');
+  for (const line of told) lines.push(`    ${line.slice(0, 400)}`);
 };
 
 let passed = 0;

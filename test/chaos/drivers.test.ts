@@ -7,12 +7,12 @@ import { DRIVERS } from '../../src/chaos/drivers.ts';
 import type { ChaosSummary } from '../../src/chaos/summary.ts';
 import { runCommand } from '../support/command.ts';
 
-it('each fault takes effect, and no guarantee is broken', { timeout: 900_000 }, async () => {
+it('each fault takes effect, and no guarantee is broken', { timeout: 1_900_000 }, async () => {
   const possible = DRIVERS.filter((driver) => driver.missing({ nodes: [1, 2, 3] }) === null);
-  // Every kind comes before any comes again.
-  const rounds = ['--rounds', `${possible.length}`, '--seconds', '900'];
+  // Every kind comes before any comes again. The limits are twice what the rounds and their check take on two cores.
+  const rounds = ['--rounds', `${possible.length}`, '--seconds', '1500'];
   const args = ['chaos', '--scenario', 'alone', ...rounds, '--seed', '11', '--json'];
-  const { status, stdout, stderr } = await runCommand(args, { timeoutMs: 880_000 });
+  const { status, stdout, stderr } = await runCommand(args, { timeoutMs: 1_800_000 });
   expect(stdout, stderr).not.toBe('');
   const summary = JSON.parse(stdout.trim()) as ChaosSummary;
   for (const { guarantee, result, reason } of summary.rulings)
