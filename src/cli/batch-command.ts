@@ -1,16 +1,20 @@
 /**
  * The command `batch`: several operations on keys of one hash tag, all or nothing, from lines of JSON. Values are stored with the
- * codec `json`.
+ * codec `json`, their numbers as they are written.
  */
 import { readFile } from 'node:fs/promises';
-import { text } from 'node:stream/consumers';
+import { buffer } from 'node:stream/consumers';
 import type { Command } from 'commander';
+import { JsonText } from '../client/codec.ts';
 import type { Ack, BatchOperation, BatchReceipt } from '../client/index.ts';
 import { RingkeepError } from '../common/errors.ts';
 import { toJson } from '../common/text.ts';
 import { type ClusterOptions, withClient, withCluster, withKeyspace } from './common-options.ts';
+import { compact, parseExact, sourceOf } from './json-source.ts';
 import { ackOption, ackOptions, durable, idempotencyOption } from './key-commands.ts';
 import { EXIT, note, print } from './output.ts';
+import { savedText } from './saved-text.ts';
+import { isJson } from './values.ts';
 
 interface BatchFlags extends ClusterOptions {
   readonly keyspace: string;
@@ -29,18 +33,26 @@ Example:
   END
 `;
 
+function operationOf(line: string): BatchOperation {
+  const operation = JSON.parse(line) as { value?: unknown; delta?: unknown } | null;
+  if (operation?.value !== undefined) operation.value = new JsonText(compact(sourceOf(line, 'value')));
+  if (typeof operation?.delta === 'number') operation.delta = parseExact(sourceOf(line, 'delta'));
+  return operation as BatchOperation;
+}
+
 /** Reads one operation per line; what is wrong with them the SDK says. */
-function operationsOf(lines: string): BatchOperation[] {
-  const operations: BatchOperation[] = [];
-  for (const [at, line] of lines.split('\n').entries()) {
-    if (line.trim() === '') continue;
-    try {
-      operations.push(JSON.parse(line) as BatchOperation);
-    } catch {
-      throw new RingkeepError('INVALID_ARGUMENT', `line ${at + 1} is not JSON`);
-    }
-  }
-  return operations;
+function operationsOf(input: Uint8Array): BatchOperation[] {
+  const text = savedText(input);
+  if (text === null)
+    throw new RingkeepError('INVALID_ARGUMENT', 'the batch is not UTF-8 text, nor UTF-16; save it as UTF-8');
+  return text.split(text.includes('\n') ? '\n' : '\r').flatMap((line, at) => {
+    if (line.trim() === '') return [];
+    if (isJson(line)) return operationOf(line);
+    throw new RingkeepError(
+      'INVALID_ARGUMENT',
+      `line ${at + 1} is not JSON; write each operation on one line`,
+    );
+  });
 }
 
 async function show(operations: readonly BatchOperation[], receipt: BatchReceipt): Promise<void> {
@@ -54,7 +66,7 @@ async function show(operations: readonly BatchOperation[], receipt: BatchReceipt
 }
 
 async function batch(file: string, flags: BatchFlags): Promise<number> {
-  const operations = operationsOf(file === '-' ? await text(process.stdin) : await readFile(file, 'utf8'));
+  const operations = operationsOf(file === '-' ? await buffer(process.stdin) : await readFile(file));
   return withClient(
     flags,
     async (client) => {

@@ -7,9 +7,9 @@ import { createWriteStream } from 'node:fs';
 import { rename, rm, stat } from 'node:fs/promises';
 import { finished } from 'node:stream/promises';
 import type { Command } from 'commander';
-import { CODEC_TAGS, decodeValue, type RingkeepClient, type ScanRow } from '../client/index.ts';
-import { keyJson, textOf, toJson } from '../common/text.ts';
+import type { RingkeepClient } from '../client/index.ts';
 import { type ClusterOptions, withClient, withCluster, withKeyspace } from './common-options.ts';
+import { rowLine, valueLine } from './export-row.ts';
 import { EXIT, note, write } from './output.ts';
 
 interface ExportFlags extends ClusterOptions {
@@ -20,22 +20,6 @@ interface ExportFlags extends ClusterOptions {
 /** One partition's page may have to wait for a failover. */
 const TIMEOUT_MS = 60_000;
 
-/** Returns a row's value as one line of JSON. What was stored as JSON is not re-formatted. */
-export function valueLine(row: ScanRow): string {
-  if (row.codec === CODEC_TAGS.json) {
-    const text = textOf(row.value);
-    // JSON has line ends between its tokens only, so a space does as well.
-    if (text !== null) return text.replaceAll(/[\r\n]+/g, ' ');
-  }
-  return toJson(decodeValue(row.codec, row.value));
-}
-
-/** Returns a row as one line. */
-export function rowLine(row: ScanRow, withKeys: boolean): string {
-  const value = valueLine(row);
-  return withKeys ? `{"key":${keyJson(row.key)},"value":${value},"version":${row.version}}` : value;
-}
-
 /** Yields the lines of an export, a page at a time. */
 export async function* exportLines(
   client: RingkeepClient,
@@ -45,14 +29,14 @@ export async function* exportLines(
   for (let partition = 0; partition < partitions; partition++) {
     for await (const page of client.pages({ partition, keyspace: flags.keyspace })) {
       if (page.rows.length === 0) continue;
-      yield page.rows.map((row) => `${rowLine(row, flags.withKeys)}\n`).join('');
+      yield page.rows.map((row) => `${flags.withKeys ? rowLine(row) : valueLine(row)}\n`).join('');
     }
   }
 }
 
 async function isSpecial(path: string): Promise<boolean> {
   try {
-    return !(await stat(path)).isFile();
+    return path.startsWith('/dev/fd/') || !(await stat(path)).isFile();
   } catch {
     return false;
   }
@@ -101,15 +85,15 @@ export function addExportCommand(program: Command, done: (status: number) => voi
   const command = program.command('export').description('print the values of a keyspace as JSON Lines');
   withKeyspace(withCluster(command, TIMEOUT_MS))
     .argument('[file]', 'where to write; - is stdout', '-')
-    .option('--with-keys', 'print {"key", "value", "version"} instead of the value alone', false)
+    .option('--with-keys', 'a backup: keys, values, and all else that `import` restores them by', false)
     .addHelpText(
       'after',
       '\nThe output is always JSON Lines; --json adds a last line on stderr with the number of rows.\n' +
         'Bytes are printed as {"$base64": "..."}.\n' +
-        '\nExamples:\n  ringkeep export users.jsonl --keyspace users\n  ringkeep export --with-keys | head\n',
+        '\nExamples:\n  ringkeep export users.jsonl --keyspace users\n  ringkeep export --with-keys | gzip > backup.jsonl.gz\n',
     )
     .action(async (file: string, flags: ExportFlags) => {
-      await runExport(file, flags);
+      await runExport(file === '/dev/stdout' ? '-' : file, flags);
       done(EXIT.OK);
     });
 }

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { CODEC_TAGS, decodeValue, encodeValue } from '../client/codec.ts';
-import { rowLine, valueLine } from './export.ts';
+import { rowLine, valueLine } from './export-row.ts';
 import { encodeInput } from './values.ts';
 
 function row(value: Uint8Array, codec: number, key = 'k') {
@@ -21,6 +21,33 @@ describe('encodeInput', () => {
     expect(stored('007', 'auto')).toBe('007');
     expect(stored('', 'auto')).toBe('');
     expect(stored(Uint8Array.of(0xff, 0xfe), 'auto')).toEqual(Uint8Array.of(0xff, 0xfe));
+  });
+
+  it('takes JSON as Windows saves it, and leaves other bytes alone', () => {
+    const text = '{"port":8080,"ü":"€"}\r\n';
+    const wide = (mark: string) => Buffer.from(mark + text, 'utf16le');
+    for (const bytes of [Buffer.from(`\ufeff${text}`), wide('\ufeff'), wide('\ufeff').swap16(), wide('')])
+      for (const codec of ['auto', 'json', 'msgpack'] as const)
+        expect(stored(bytes, codec)).toEqual({ port: 8080, ü: '€' });
+    expect(stored(wide('\ufeff'), 'string')).toBe(text);
+    for (const bytes of [
+      Buffer.from('\ufeffhello'),
+      Buffer.from('12', 'utf16le'),
+      Buffer.from('\ufeffhello', 'utf16le'),
+    ])
+      expect(encodeInput(bytes, 'auto').bytes).toEqual(bytes);
+  });
+
+  it('packs whole numbers exactly, and refuses those that msgpack has no room for', () => {
+    expect(stored('[1234567890123456789,-9007199254740993,"1e999",1.5,0e9]', 'msgpack')).toEqual([
+      1234567890123456789n,
+      -9007199254740993n,
+      '1e999',
+      1.5,
+      0,
+    ]);
+    for (const number of ['7e12345', '1e-999', '18446744073709551617'])
+      expect(() => stored(number, 'msgpack')).toThrow(`the number ${number} does not fit`);
   });
 
   it('takes the codec that is named, and refuses what it cannot hold', () => {
@@ -56,7 +83,7 @@ describe('a line of export', () => {
   });
 
   it('carries key and version when asked for', () => {
-    const line = rowLine(row(Buffer.from('v'), CODEC_TAGS.string, 'ключ"'), true);
-    expect(JSON.parse(line)).toEqual({ key: 'ключ"', value: 'v', version: 7 });
+    const line = rowLine(row(Buffer.from('v'), CODEC_TAGS.string, 'ключ"'));
+    expect(JSON.parse(line)).toMatchObject({ key: 'ключ"', value: 'v', version: 7 });
   });
 });

@@ -44,6 +44,15 @@ const packr = new Packr(PACKR_OPTIONS);
 // Fatal, so that broken text is an error and not a value nobody stored; a leading U+FEFF belongs to the text.
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
+/** Valid JSON that the codec `json` stores as it is. For the command line; the package does not export it. */
+export class JsonText {
+  readonly text: string;
+
+  constructor(text: string) {
+    this.text = text;
+  }
+}
+
 /** Returns whether `name` is a codec. */
 export function isCodecName(name: unknown): name is CodecName {
   return typeof name === 'string' && Object.hasOwn(CODEC_TAGS, name);
@@ -155,7 +164,7 @@ function encodeStructure(codec: 'json' | 'msgpack', value: unknown): Uint8Array 
   let text: string | undefined;
   try {
     if (codec === 'msgpack') return pack(value);
-    text = JSON.stringify(value);
+    text = value instanceof JsonText ? value.text : JSON.stringify(value);
   } catch (cause) {
     if (cause instanceof RingkeepError) throw cause;
     throw unencodable(codec, 'the value cannot be encoded', cause);

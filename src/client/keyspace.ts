@@ -466,8 +466,8 @@ export class Keyspace<T = unknown> {
    */
   putEncoded(key: Key, value: Uint8Array, codec: number, options: PutOptions = NO_OPTIONS): Promise<Receipt> {
     try {
-      if (!Number.isInteger(codec) || codec < 1 || codec > CODEC_TAG_MAX) {
-        throw new RingkeepError('INVALID_ARGUMENT', `codec tags are from 1 to ${CODEC_TAG_MAX}`);
+      if (!Number.isInteger(codec) || codec < 0 || codec > CODEC_TAG_MAX) {
+        throw new RingkeepError('INVALID_ARGUMENT', `codec tags are from 0 to ${CODEC_TAG_MAX}`);
       }
       return this.#write(this.#specs.encoded(key, Uint8Array.prototype.slice.call(value), codec, options));
     } catch (error) {

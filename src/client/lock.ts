@@ -100,7 +100,7 @@ function lockClaim(rows: Keyspace<string>, lock: Key, ttlMs: number): Claim<Fenc
         options,
       ),
     look: (options) => rows.getEntry(lease, options),
-    // An import of exported rows gives them no time to live.
+    // Rows from an export of format 1 have no time to live.
     isNobodys: ({ expiresAt }) => expiresAt === null,
     describe: ({ value, expiresAt }) => `the lock is held by ${value} ${when(expiresAt)}`,
     held,

@@ -47,6 +47,10 @@ export const IDEMPOTENCY_KEY_BYTES_MAX = 64;
 export const IDEMPOTENCY_MS = 24 * 3_600_000;
 /** Tag of a value's codec: one byte. */
 export const CODEC_TAG_MAX = 255;
+/** A record of an import: a value and the space around it. */
+export const IMPORT_LINE_BYTES_MAX = VALUE_BYTES_CEILING + 1024;
+/** A row of an export: a value as JSON, at worst 7.5 times its bytes, and in base64. */
+export const IMPORT_ROW_BYTES_MAX = 9 * VALUE_BYTES_CEILING;
 /** Time to live of a value, ms, inclusive: up to ten years of 365 days. */
 export const TTL_MS_MAX = 10 * 365 * 24 * 3_600_000;
 /**

@@ -22,6 +22,8 @@ export interface ImportIdentity {
   readonly keyspace: string;
   readonly key: string;
   readonly codec: RecordCodec;
+  /** Further options that change what is stored; empty or absent: none. */
+  readonly reading?: string;
 }
 
 /** A line that was not imported. */
@@ -140,9 +142,9 @@ export class Checkpoint {
       throw error;
     }
     const saved = this.#parse(text);
-    const { cluster, keyspace, key, codec } = this.#identity;
+    const { cluster, keyspace, key, codec, reading = '' } = this.#identity;
     const same = saved.cluster === cluster && saved.keyspace === keyspace && saved.key === key;
-    if (!same || saved.codec !== codec) return null;
+    if (!same || saved.codec !== codec || (saved.reading ?? '') !== reading) return null;
     const { number, end, checksum, bad, badLines } = saved;
     return { number, end, checksum, bad, badLines };
   }

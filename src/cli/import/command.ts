@@ -1,11 +1,8 @@
-/**
- * The command `import`: JSON Lines into a keyspace. Puts the input, the importer and the checkpoint together, and says how
- * it went.
- * INVARIANT: the checkpoint is removed only when every line was taken; in every other case it stays or is written.
- */
-import { type Command, Option } from 'commander';
+/** The command `import`: its options, and where a run begins. */
+import { existsSync, realpathSync } from 'node:fs';
+import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { Ack, RingkeepClient } from '../../client/index.ts';
-import { VALUE_BYTES_CEILING } from '../../common/limits.ts';
+import { RingkeepError } from '../../common/errors.ts';
 import {
   type ClusterOptions,
   clusterStatus,
@@ -14,194 +11,150 @@ import {
   withCluster,
   withKeyspace,
 } from '../common-options.ts';
+import { MARK } from '../export-row.ts';
 import { ackOf, ackOption, operationsOn } from '../key-commands.ts';
-import { EXIT, note, print, printJson } from '../output.ts';
-import { BAD_LINES_KEPT, type BadLine, Checkpoint, type Done, NOTHING_DONE } from './checkpoint.ts';
-import { Importer } from './importer.ts';
-import { type Input, openInput } from './input.ts';
-import { showProgress } from './progress.ts';
-import type { RecordCodec } from './records.ts';
+import { note } from '../output.ts';
+import { isJson } from '../values.ts';
+import { Checkpoint, NOTHING_DONE } from './checkpoint.ts';
+import { isEncoding } from './decoding.ts';
+import { dryRun } from './dry-run.ts';
+import { FORMATS, type ReadingOptions } from './formats.ts';
+import type { ImporterOptions } from './importer.ts';
+import { firstLines, type Input, openInput, skipTo } from './input.ts';
+import { ImportRun, type RunFlags, type Start, warn } from './run.ts';
+import { listed } from './table.ts';
 
-interface ImportFlags extends ClusterOptions {
-  readonly key: string;
+interface ImportFlags extends ClusterOptions, ReadingOptions, RunFlags {
   readonly keyspace: string;
-  readonly codec: RecordCodec;
   readonly ack?: Ack;
-  readonly concurrency: number;
-  readonly maxErrors: number;
-  /** A path, or false for none. */
-  readonly resume: string | boolean;
+  readonly dryRun?: boolean;
 }
 
 /** Long enough for a failover, several of them, within one write. */
 const TIMEOUT_MS = 60_000;
-/** A value and the JSON around it; longer lines cannot be stored. */
-const LINE_BYTES_MAX = VALUE_BYTES_CEILING + 1024;
-const CHECKPOINT_MS = 1_000;
 
-/** What came of a run. */
-interface Summary {
-  readonly imported: number;
-  readonly blank: number;
-  /** Of the whole import, with those that earlier runs have left out. */
-  readonly bad: number;
-  readonly lines: number;
-  readonly bytes: number;
-  /** Line after which this run began; 0: the beginning. */
-  readonly resumedAfterLine: number;
-  readonly complete: boolean;
-  readonly ms: number;
-  /** The first BAD_LINES_KEPT of the bad ones. */
-  readonly badLines: readonly BadLine[];
+const HELP = `
+Format, gzip, UTF-16, delimiter and header are found by the content. Cells of a table are stored as text.
+A key is text or a whole number below 2^53 in plain digits. The last record of a key wins.
+An import of a file that was interrupted goes on where it was when the same command is given again.
+The status is 1 if any line was left out as bad, by this run or an earlier one of the same import.
+
+Examples:
+  ringkeep import users.jsonl.gz --key id --keyspace users
+  ringkeep import customers.csv --key email --encoding windows-1252 --dry-run
+  ringkeep import backup.jsonl --keyspace users      # what export --with-keys has written
+`;
+
+/** Returns what writes rows into a keyspace. */
+export function writerTo(
+  client: RingkeepClient,
+  flags: Pick<ImportFlags, 'keyspace' | 'ack'>,
+): ImporterOptions['put'] {
+  const operations = operationsOn(client, flags.keyspace);
+  const options = ackOf(flags);
+  return ({ key, value, codec }, ttlMs) =>
+    operations.putEncoded(key, value, codec, ttlMs === null ? options : { ...options, ttlMs });
 }
 
-function checkpointPath(file: string, flags: ImportFlags): string | null {
-  if (typeof flags.resume === 'string') return flags.resume;
-  return file === '-' || !flags.resume ? null : `${file}.ringkeep-import`;
-}
-
-function showSummary(summary: Summary, json: boolean): Promise<void> {
-  if (json) return printJson({ event: 'imported', ...summary });
-  const { imported, bad, ms, lines, complete } = summary;
-  const rate = Math.round(imported / Math.max(ms / 1_000, 0.001)).toLocaleString('en');
-  const text = `imported ${imported.toLocaleString('en')} records in ${(ms / 1_000).toFixed(1)} s (${rate}/s)`;
-  const left = complete ? '' : `; stopped after line ${lines}, the same command goes on from there`;
-  return print(`${text}${bad === 0 ? '' : `, ${bad} bad lines left out`}${left}`);
-}
-
-/** One run of an import: reads, writes, remembers how far it came. */
-class ImportRun {
-  readonly #flags: ImportFlags;
-  readonly #input: Input;
-  readonly #checkpoint: Checkpoint | null;
-  readonly #importer: Importer;
-  readonly #badLines: BadLine[];
-  readonly #startedAt = performance.now();
-
-  /** `done`: what earlier runs have done, up to where the input begins. */
-  constructor(
-    client: RingkeepClient,
-    input: Input,
-    done: Done,
-    checkpoint: Checkpoint | null,
-    flags: ImportFlags,
-  ) {
-    this.#flags = flags;
-    this.#input = input;
-    this.#badLines = [...done.badLines];
-    this.#checkpoint = checkpoint;
-    const operations = operationsOn(client, flags.keyspace);
-    const options = ackOf(flags);
-    this.#importer = new Importer({
-      keyField: flags.key,
-      codec: flags.codec,
-      concurrency: flags.concurrency,
-      errorsMax: flags.maxErrors,
-      done,
-      put: (key, { bytes, codec }) => operations.putEncoded(key, bytes, codec, options),
-      onBadLine: (line) => this.#badLine(line),
-      onEnding: () => input.close(),
-    });
-  }
-
-  /** Resolves with the exit status; rejects with what stopped the import. */
-  async run(): Promise<number> {
-    const stop = () => this.#importer.stop();
-    process.once('SIGINT', stop);
-    process.once('SIGTERM', stop);
-    const saving = setInterval(() => {
-      const failure = this.#save();
-      if (failure !== null) this.#importer.abort(failure);
-    }, CHECKPOINT_MS);
-    const endProgress = showProgress(() => ({
-      records: this.#importer.counts.imported,
-      bytes: this.#importer.position.end,
-      bytesTotal: this.#input.bytes,
-    }));
-    let complete = false;
-    try {
-      complete = await this.#importer.run(this.#input.lines);
-    } catch (error) {
-      this.#save();
-      endProgress();
-      await showSummary(this.#summary(false), this.#flags.json);
-      throw error;
-    } finally {
-      clearInterval(saving);
-      endProgress();
-      process.off('SIGINT', stop);
-      process.off('SIGTERM', stop);
-    }
-    const failure = complete ? null : this.#save();
-    if (complete) this.#checkpoint?.remove();
-    await showSummary(this.#summary(complete), this.#flags.json);
-    if (failure !== null) throw failure;
-    if (!complete) return EXIT.INTERRUPTED;
-    return this.#importer.counts.bad > 0 ? EXIT.FAILED : EXIT.OK;
-  }
-
-  /** Writes the checkpoint; returns the error if that fails. */
-  #save(): unknown {
-    const { done } = this.#importer;
-    if (done.end <= this.#input.position.end) return null;
-    try {
-      this.#checkpoint?.write(done);
-      return null;
-    } catch (error) {
-      return error;
-    }
-  }
-
-  #badLine(line: BadLine): void {
-    if (this.#badLines.length < BAD_LINES_KEPT) {
-      this.#badLines.push(line);
-      if (!this.#flags.json) note(`line ${line.line}: ${line.code} ${line.message}`);
-    }
-  }
-
-  #summary(complete: boolean): Summary {
-    const { position, counts } = this.#importer;
-    return {
-      ...counts,
-      lines: position.number,
-      bytes: position.end,
-      resumedAfterLine: this.#input.position.number,
-      complete,
-      ms: Math.round(performance.now() - this.#startedAt),
-      badLines: this.#badLines,
-    };
-  }
-}
-
-async function runImport(file: string, flags: ImportFlags): Promise<number> {
-  const path = checkpointPath(file, flags);
-  let checkpoint: Checkpoint | null = null;
-  if (path !== null) {
-    const cluster = (await clusterStatus(flags)).topology?.clusterId ?? '';
-    const { keyspace, key, codec } = flags;
-    checkpoint = new Checkpoint(path, { cluster, keyspace, key, codec });
-  }
-  const resumeAt = checkpoint?.read() ?? null;
-  const input = await openInput(file, resumeAt, LINE_BYTES_MAX);
-  // A changed file is read from its beginning, and its bad lines are met again.
-  const done = resumeAt !== null && input.position.end > 0 ? resumeAt : NOTHING_DONE;
-  if (!flags.json && resumeAt !== null) {
-    const bad = done.bad === 0 ? '' : `, ${done.bad} bad lines left out so far`;
-    note(
-      input.position.number > 0
-        ? `going on after line ${input.position.number} (${path})${bad}`
-        : `${input.name} has changed; starting from its beginning`,
+/** Opens what is imported without `--key`; unless that is an export, the command line is wrong. */
+async function openExport(file: string, flags: ImportFlags, command: Command): Promise<Input> {
+  if (file !== '-' && !existsSync(file))
+    command.error(`error: there is no file ${file}; name an export, or a file of records and their --key`);
+  const [lines, input] = await firstLines(await openInput(file, flags));
+  if (input.header === null && (lines.length === 0 || lines.some((line) => line.includes(`"${MARK}"`))))
+    return input;
+  const record = lines.find((line) => line.trimStart().startsWith('{') && isJson(line)) ?? '{}';
+  const names = input.header?.names ?? Object.keys(JSON.parse(record));
+  if (names.join() === 'key,value,version')
+    command.error(
+      `error: ${input.name} looks like an old export: --old-export restores its values, --key key stores whole lines`,
     );
+  return command.error(
+    `error: name the field that is the key with --key <field>; ${input.name} has ${listed(names)}`,
+  );
+}
+
+async function checkpointOf(input: Input, flags: ImportFlags): Promise<Checkpoint | null> {
+  const { resume, keyspace, key = '', codec, format, delimiter, oldExport } = flags;
+  if (resume === false || (resume === true && input.size === null)) return null;
+  const cluster = (await clusterStatus(flags)).topology?.clusterId ?? '';
+  const reading = [format, delimiter, oldExport && 'old'].join('');
+  return new Checkpoint(resume === true ? `${input.name}.ringkeep-import` : resume, {
+    cluster,
+    keyspace,
+    key,
+    codec,
+    reading,
+  });
+}
+
+async function startOf(input: Input, flags: ImportFlags): Promise<Start> {
+  const checkpoint = await checkpointOf(input, flags);
+  const done = checkpoint?.read() ?? NOTHING_DONE;
+  if (done.end === 0) return { input, done, checkpoint };
+  if (await skipTo(input, done)) {
+    const bad = done.bad === 0 ? '' : `, ${done.bad} bad lines left out so far`;
+    if (!flags.json) note(`going on after line ${done.number} (${checkpoint?.path})${bad}`);
+    return { input, done, checkpoint };
   }
-  return withClient(flags, (client) => new ImportRun(client, input, done, checkpoint, flags).run());
+  input.close();
+  if (input.size === null) {
+    const text = `${input.name} does not begin as it did when the import was interrupted; remove ${checkpoint?.path} to start anew`;
+    throw new RingkeepError('INVALID_ARGUMENT', text);
+  }
+  if (!flags.json) note(`${input.name} has changed; starting from its beginning`);
+  return { input: await openInput(input.name, flags), done: NOTHING_DONE, checkpoint };
+}
+
+async function runImport(file: string, flags: ImportFlags, command: Command): Promise<number> {
+  const { key, oldExport, rejected, json } = flags;
+  const input = await (key === undefined && !oldExport
+    ? openExport(file, flags, command)
+    : openInput(file, flags));
+  if (
+    input.size !== null &&
+    rejected !== undefined &&
+    existsSync(rejected) &&
+    realpathSync(rejected) === realpathSync(file)
+  )
+    command.error('error: --rejected would write over the input; name another file');
+  const headerAt = input.header?.line.number ?? 1;
+  if (headerAt > 1) warn(`line ${headerAt} is the header; what stands above it is left out`, json);
+  if (flags.dryRun) return dryRun(input, json);
+  const start = await startOf(input, flags);
+  return withClient(flags, (client) => new ImportRun(writerTo(client, flags), start, flags).run());
+}
+
+function parseEncoding(text: string): string {
+  if (isEncoding(text)) return text.toLowerCase();
+  throw new InvalidArgumentError(
+    'Name one such as windows-1252, windows-1251, cp850, macroman, shift_jis or utf-16le.',
+  );
+}
+
+function parseDelimiter(text: string): string {
+  if (text === 'tab' || text === '\\t') return '\t';
+  if (/^[^"\r\n\u0080-\uffff]$/.test(text)) return text;
+  throw new InvalidArgumentError('It is one ASCII character, or the word tab.');
 }
 
 /** Adds the command `import`. `done` is told its exit status. */
 export function addImportCommand(program: Command, done: (status: number) => void): void {
-  const command = program.command('import').description('write the records of a JSON Lines file');
+  const command = program.command('import').description('write the records of a file, or restore an export');
   withKeyspace(withCluster(command, TIMEOUT_MS))
-    .argument('<file>', 'JSON Lines; - reads stdin')
-    .requiredOption('--key <field>', 'field of a record that is its key')
+    .argument('<file>', 'JSON Lines, a JSON array, CSV or TSV; - reads stdin')
+    .option('--key <field>', 'field or column that is the key; an export needs none')
+    .option('--dry-run', 'show the first records as they would be stored, and write nothing')
+    .addOption(
+      new Option('--old-export', 'restore rows that have key, value and version only').conflicts('key'),
+    )
+    .addOption(new Option('--format <format>', 'instead of what the content shows').choices(FORMATS))
+    .option('--delimiter <char>', 'between the cells of a table (default: , ; | or tab)', parseDelimiter)
+    .option(
+      '--encoding <name>',
+      'code page of a file that is not Unicode, such as windows-1252',
+      parseEncoding,
+    )
     .addOption(
       new Option('--codec <codec>', 'how records are stored; json keeps them byte for byte')
         .choices(['json', 'msgpack'])
@@ -210,17 +163,11 @@ export function addImportCommand(program: Command, done: (status: number) => voi
     .addOption(ackOption())
     .option('--concurrency <n>', 'writes that are open at once', count(1, 4_096), 512)
     .option('--max-errors <n>', 'bad lines to leave out before giving up', count(0, 2 ** 31), 100)
-    .option('--resume <file>', 'where to keep how far it came (default: <file>.ringkeep-import)', true)
-    .option('--no-resume', 'start from the beginning and remember nothing')
-    .addHelpText(
-      'after',
-      '\nA key is text or a whole number below 2^53 in plain digits; other numbers must be quoted, since they would\n' +
-        'become the same as others. The last record of a key wins. An import that was interrupted goes on where it\n' +
-        'was when the same command is given again; lines that were written already may be written again, with the\n' +
-        'same result.\n' +
-        'The status is 1 if any line was left out, and --max-errors counts them, by this run or an earlier one of the\n' +
-        'same import.\n' +
-        '\nExamples:\n  ringkeep import users.jsonl --key id\n  zcat users.jsonl.gz | ringkeep import - --key id --keyspace users\n',
+    .option('--rejected <file>', 'where to keep bad lines (default: <file>.rejected)')
+    .addOption(
+      new Option('--resume <file>', 'where to keep how far it came').default(true, '<file>.ringkeep-import'),
     )
-    .action(async (file: string, flags: ImportFlags) => done(await runImport(file, flags)));
+    .option('--no-resume', 'start from the beginning and remember nothing')
+    .addHelpText('after', HELP)
+    .action(async (file: string, flags: ImportFlags) => done(await runImport(file, flags, command)));
 }

@@ -1,10 +1,14 @@
+import { Readable } from 'node:stream';
 import { describe, expect, it } from 'vitest';
 import { decodeValue } from '../../client/codec.ts';
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
-import type { EncodedValue } from '../values.ts';
+import type { Row } from '../export-row.ts';
 import { type BadLine, NOTHING_DONE } from './checkpoint.ts';
+import { beginReading } from './formats.ts';
 import { Importer, type ImporterOptions } from './importer.ts';
 import { type Line, LineSplitter } from './line-splitter.ts';
+
+const { rowOf } = await beginReading(Readable.from([]), { key: 'id', codec: 'json' });
 
 /** A store whose writes end when the test says so. */
 class SlowStore {
@@ -12,8 +16,9 @@ class SlowStore {
   readonly open: { readonly key: string; finish(): void; fail(code: ErrorCode): void }[] = [];
   openMax = 0;
 
-  readonly put = (key: string, { bytes, codec }: EncodedValue): Promise<void> =>
+  readonly put = ({ key: keyBytes, value: bytes, codec }: Row): Promise<void> =>
     new Promise((resolve, reject) => {
+      const key = keyBytes.toString();
       expect(this.open.some((write) => write.key === key)).toBe(false);
       const leave = () => this.open.splice(this.open.indexOf(write), 1);
       const write = {
@@ -33,9 +38,9 @@ class SlowStore {
     });
 }
 
-async function* lines(text: string): AsyncGenerator<Line> {
+async function* lines(text: string, after = 0): AsyncGenerator<Line> {
   const splitter = new LineSplitter(200);
-  yield* splitter.push(Buffer.from(text, 'utf8'));
+  yield* [...splitter.push(Buffer.from(text, 'utf8'))].filter(({ end }) => end > after);
   yield* splitter.finish();
 }
 
@@ -52,8 +57,7 @@ function start(
 ): Run {
   const badLines: BadLine[] = [];
   const importer = new Importer({
-    keyField: 'id',
-    codec: 'json',
+    rowOf,
     concurrency: 4,
     errorsMax: 100,
     done: NOTHING_DONE,
@@ -113,7 +117,7 @@ describe('Importer', () => {
   it('takes numbers as keys, stores a line byte for byte, and leaves blank lines out', async () => {
     const store = new SlowStore();
     const stored: string[] = [];
-    const put = (key: string, { bytes }: EncodedValue) => {
+    const put = ({ key, value: bytes }: Row) => {
       stored.push(`${key}=${Buffer.from(bytes).toString('utf8')}`);
       return Promise.resolve();
     };
@@ -176,14 +180,7 @@ describe('Importer', () => {
     expect(await finishAll(first, store)).toBe(false);
     const { position } = first.importer;
     expect(position.number).toBe(6);
-    const rest = new LineSplitter(200, position);
-    const second = start(
-      (async function* () {
-        yield* rest.push(Buffer.from(text, 'utf8').subarray(position.end));
-      })(),
-      store,
-      { done: first.importer.done },
-    );
+    const second = start(lines(text, position.end), store, { done: first.importer.done });
     expect(await finishAll(second, store)).toBe(true);
     expect(second.importer.counts.imported).toBe(14);
     expect(store.rows.size).toBe(20);
@@ -204,11 +201,7 @@ describe('Importer', () => {
     await expect(finishAll(first, store)).rejects.toThrow('ENOSPC');
     const { done } = first.importer;
     expect(done).toMatchObject({ number: 1, bad: 1, badLines: [{ line: 1, code: 'INVALID_ARGUMENT' }] });
-    const rest = new LineSplitter(200, done);
-    const lines = async function* () {
-      yield* rest.push(Buffer.from(text, 'utf8').subarray(done.end));
-    };
-    const second = start(lines(), store, { done, errorsMax: 2 });
+    const second = start(lines(text, done.end), store, { done, errorsMax: 2 });
     await expect(finishAll(second, store)).rejects.toThrow(/more than 2 bad lines, the last one is line 6/);
     expect(second.importer.counts.bad).toBe(3);
     expect(second.importer.done).toMatchObject({ number: 5, bad: 2 });

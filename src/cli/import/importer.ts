@@ -7,14 +7,14 @@
 import type { ErrorCode } from '../../common/errors.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { describe } from '../../common/failure.ts';
-import type { EncodedValue } from '../values.ts';
+import { TTL_MS_MAX } from '../../common/limits.ts';
+import type { Row } from '../export-row.ts';
 import { type BadLine, type Done, DonePrefix } from './checkpoint.ts';
 import type { Line, Position } from './line-splitter.ts';
-import { parseRecord, type RecordCodec } from './records.ts';
 
 export interface ImporterOptions {
-  readonly keyField: string;
-  readonly codec: RecordCodec;
+  /** Returns what is stored of a line, null for a blank one; throws RingkeepError. */
+  readonly rowOf: (line: Line) => Row | null;
   /** Writes that may be open at once. */
   readonly concurrency: number;
   /** Bad lines that are put up with, those of earlier runs included. */
@@ -22,9 +22,9 @@ export interface ImporterOptions {
   /** What earlier runs have done; the lines begin after it. */
   readonly done: Done;
   /** Writes one record; rejects with RingkeepError. */
-  readonly put: (key: string, value: EncodedValue) => Promise<unknown>;
-  /** Told of every bad line. */
-  readonly onBadLine: (line: BadLine) => void;
+  readonly put: (row: Row, ttlMs: number | null) => Promise<unknown>;
+  /** Told of every bad line; with its bytes, unless they are too many or the import stops before it. */
+  readonly onBadLine: (line: BadLine, leftOut: Uint8Array | null) => void;
   /** Told once no further lines are wanted, so that a wait for input can be ended. */
   readonly onEnding: () => void;
 }
@@ -35,6 +35,8 @@ export interface ImportCounts {
   readonly blank: number;
   /** With those of earlier runs. */
   readonly bad: number;
+  /** Rows of an export whose time to live is over, if there are any. */
+  readonly expired?: number;
 }
 
 /** Value bytes that are open at once. */
@@ -57,6 +59,7 @@ export class Importer {
   #openBytes = 0;
   #imported = 0;
   #blank = 0;
+  #expired = 0;
   #bad: number;
   #failure: unknown = null;
   #stopped = false;
@@ -79,7 +82,8 @@ export class Importer {
   }
 
   get counts(): ImportCounts {
-    return { imported: this.#imported, blank: this.#blank, bad: this.#bad };
+    const counts = { imported: this.#imported, blank: this.#blank, bad: this.#bad };
+    return this.#expired === 0 ? counts : { ...counts, expired: this.#expired };
   }
 
   /** Takes no further lines; what is open ends, and then `run` rejects with `error`. */
@@ -119,40 +123,47 @@ export class Importer {
 
   /** Starts a line's write as soon as there is room. Resolves with false when no more lines are wanted. */
   async #take(line: Line): Promise<boolean> {
-    const { keyField, codec, concurrency } = this.#options;
+    const { rowOf, concurrency } = this.#options;
     while (!this.#ending && this.#prefix.waiting >= WAITING_MAX) await this.#change();
     if (this.#ending) return false;
     try {
-      const record = parseRecord(line.bytes, keyField, codec);
-      if (record === null) {
+      const row = rowOf(line);
+      if (row === null) {
         this.#blank++;
         this.#prefix.add(line)();
         return true;
       }
-      const { key, value } = record;
+      const key = Buffer.from(row.key).toString('latin1');
       const full = () => this.#openKeys.size >= concurrency || this.#openBytes >= OPEN_BYTES_MAX;
       while (!this.#ending && (full() || this.#openKeys.has(key))) await this.#change();
       if (this.#ending) return false;
-      void this.#write(line, key, value);
+      void this.#write(line, key, row);
     } catch (error) {
       this.#refuse(line, error, this.#prefix.add(line));
     }
     return !this.#ending;
   }
 
-  async #write(line: Line, key: string, value: EncodedValue): Promise<void> {
+  async #write(line: Line, key: string, row: Row): Promise<void> {
     const done = this.#prefix.add(line);
+    const ttlMs = row.expiresAt === 0 ? null : Math.min(row.expiresAt - Date.now(), TTL_MS_MAX);
+    if (ttlMs !== null && ttlMs <= 0) {
+      this.#expired++;
+      return done();
+    }
+    // The line is held until the write has ended, in case it is refused.
+    const bytes = Math.max(row.value.length, line.bytes!.length);
     this.#openKeys.add(key);
-    this.#openBytes += value.bytes.length;
+    this.#openBytes += bytes;
     try {
-      await this.#options.put(key, value);
+      await this.#options.put(row, ttlMs);
       this.#imported++;
       done();
     } catch (error) {
       this.#refuse(line, error, done);
     }
     this.#openKeys.delete(key);
-    this.#openBytes -= value.bytes.length;
+    this.#openBytes -= bytes;
     this.#changed();
   }
 
@@ -164,11 +175,13 @@ export class Importer {
     const { errorsMax, onBadLine } = this.#options;
     this.#bad++;
     const bad: BadLine = { line: line.number, code: error.code, message: describe(error) };
-    onBadLine(bad);
+    onBadLine(bad, this.#bad <= errorsMax ? line.bytes : null);
     if (this.#bad <= errorsMax) done(bad);
     else {
       const text = `more than ${errorsMax} bad lines, the last one is line ${line.number}`;
-      this.#fail(new RingkeepError('INVALID_ARGUMENT', `${text} (${describe(error)})`));
+      this.#fail(
+        new RingkeepError('INVALID_ARGUMENT', `${text} (${describe(error)}); --max-errors allows more`),
+      );
     }
   }
 

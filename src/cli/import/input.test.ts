@@ -1,9 +1,10 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { gzipSync } from 'node:zlib';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { openInput } from './input.ts';
-import { type Line, START } from './line-splitter.ts';
+import { openInput, skipTo } from './input.ts';
+import type { Line } from './line-splitter.ts';
 
 let directory: string;
 let path: string;
@@ -14,38 +15,43 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(directory, { recursive: true }));
 
-async function read(resumeAt: Line | null): Promise<{ readonly from: number; readonly lines: Line[] }> {
-  const input = await openInput(path, resumeAt, 1_000);
+const OPTIONS = { key: 'id', codec: 'json' } as const;
+
+/** Null: the file does not lead to that place. */
+async function read(resumeAt?: Line): Promise<Line[] | null> {
+  const input = await openInput(path, OPTIONS);
+  if (resumeAt !== undefined && !(await skipTo(input, resumeAt))) return null;
   const lines: Line[] = [];
   for await (const line of input.lines) lines.push(line);
-  return { from: input.position.number, lines };
+  return lines;
 }
 
 describe('openInput', () => {
-  it('goes on after every line of a file, also one that has grown since', async () => {
-    writeFileSync(path, '\ufeffone\r\ntwo\nthree\n');
-    const { lines } = await read(null);
+  it.each([
+    ['\ufeffone\r\ntwo\nthree\n', 'four'],
+    ['Title\nid;a\n1;"x\ny"\n2;y\n3;z\n', '4;z'],
+    ['[{"id":1},{"id":2},\n{"id":3}]', '[{"id":4}]'],
+  ])('goes on after every line of a file, also one that has grown since: %j', async (text, more) => {
+    writeFileSync(path, text);
+    const lines = (await read())!;
     expect(lines).toHaveLength(3);
-    writeFileSync(path, '\ufeffone\r\ntwo\nthree\nfour');
-    const grown = (await read(null)).lines;
-    for (const line of lines) {
-      const rest = await read(line);
-      expect(rest.from).toBe(line.number);
-      expect(rest.lines).toEqual(grown.slice(line.number));
-    }
+    writeFileSync(path, gzipSync(text + more));
+    const grown = (await read())!;
+    expect(grown).toHaveLength(4);
+    for (const [at, line] of lines.entries()) expect(await read(line)).toEqual(grown.slice(at + 1));
   });
 
   it('starts anew when the file has changed before the place, or is shorter', async () => {
     writeFileSync(path, 'one\ntwo\nthree\n');
-    const second = (await read(null)).lines[1]!;
+    const second = (await read())![1]!;
     for (const text of ['one\ntwx\nthree\n', 'one\n', '']) {
       writeFileSync(path, text);
-      expect((await read(second)).from).toBe(START.number);
+      expect(await read(second)).toBeNull();
     }
   });
 
   it('rejects for a missing file and for a directory', async () => {
-    await expect(openInput(path, null, 1_000)).rejects.toMatchObject({ code: 'ENOENT' });
-    await expect(openInput(directory, null, 1_000)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
+    await expect(openInput(path, OPTIONS)).rejects.toMatchObject({ code: 'ENOENT' });
+    await expect(openInput(directory, OPTIONS)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
   });
 });

@@ -1,100 +1,78 @@
 /**
- * The input of an import as lines: a file or stdin, from its beginning or from where an earlier run has come to.
- * INVARIANT: lines are skipped only if the bytes before them have the checksum that the earlier run took of them.
+ * The input of an import: a file, a pipe or stdin, from its beginning or from where an earlier run has come to.
+ * INVARIANT: lines are skipped only if the text before them has the checksum that the earlier run took of it.
  */
-import { createReadStream } from 'node:fs';
-import { stat } from 'node:fs/promises';
-import { crc32c } from '../../common/crc32c.ts';
+import { createReadStream, openSync, statSync } from 'node:fs';
+import { Socket } from 'node:net';
+import type { Readable } from 'node:stream';
 import { RingkeepError } from '../../common/errors.ts';
-import { type Line, LineSplitter, type Position, START } from './line-splitter.ts';
+import { type Chunks, peek } from './decoding.ts';
+import { beginReading, type Reading, type ReadingOptions } from './formats.ts';
+import type { Line, Position } from './line-splitter.ts';
 
-type Chunks = AsyncIterable<Uint8Array>;
+const CHUNK_BYTES = 64 * 1024;
+const STDIN = ['-', '/dev/stdin', '/dev/fd/0'];
 
-const CHUNK_BYTES = 256 * 1024;
-
-async function* splitLines(chunks: Chunks, position: Position, lineBytesMax: number): AsyncGenerator<Line> {
-  const splitter = new LineSplitter(lineBytesMax, position);
-  for await (const chunk of chunks) yield* splitter.push(chunk);
-  yield* splitter.finish();
-}
-
-/**
- * Reads `position.end` bytes and yields what follows them.
- * @throws RingkeepError INVALID_ARGUMENT if those bytes are not the ones of the position
- */
-async function* skip(chunks: Chunks, position: Position, name: string): AsyncGenerator<Uint8Array> {
-  let left = position.end;
-  let checksum = 0;
-  const check = () => {
-    if (left === 0 && checksum === position.checksum) return;
-    const text = `${name} does not begin as it did when the import was interrupted`;
-    throw new RingkeepError('INVALID_ARGUMENT', text);
-  };
-  for await (const chunk of chunks) {
-    if (left === 0) {
-      yield chunk;
-      continue;
-    }
-    const skipped = Math.min(left, chunk.length);
-    checksum = crc32c(chunk.subarray(0, skipped), checksum);
-    left -= skipped;
-    if (left > 0) continue;
-    check();
-    if (skipped < chunk.length) yield chunk.subarray(skipped);
-  }
-  check();
-}
-
-/** An input that can be read once as lines. */
-export interface Input {
+/** An input that can be read once. */
+export interface Input extends Reading {
   readonly name: string;
-  /** Length in bytes; null if it is not known. */
-  readonly bytes: number | null;
-  /** Where the lines begin. */
-  readonly position: Position;
-  readonly lines: AsyncIterable<Line>;
+  /** Length in bytes of a file, which can be read again and has a folder; null for all else. */
+  readonly size: number | null;
+  /** Bytes of it that were read so far. */
+  bytesRead(): number;
   /** Ends a wait for more of it; the lines may then reject. */
   close(): void;
 }
 
-async function beginsWith(path: string, position: Position): Promise<boolean> {
-  let checksum = 0;
-  let read = 0;
-  const chunks = createReadStream(path, { end: position.end - 1, highWaterMark: CHUNK_BYTES });
-  for await (const chunk of chunks as Chunks) {
-    checksum = crc32c(chunk, checksum);
-    read += chunk.length;
-  }
-  return read === position.end && checksum === position.checksum;
+function openStream(path: string): { readonly stream: Readable; readonly size: number | null } {
+  if (STDIN.includes(path)) return { stream: process.stdin, size: null };
+  const about = statSync(path);
+  if (about.isDirectory()) throw new RingkeepError('INVALID_ARGUMENT', `${path} is a directory; name a file`);
+  const fd = openSync(path, 'r');
+  // Read as a file, a silent pipe would hold a thread, and with it the exit. On macOS a socket misses the end of a named one.
+  if (about.isFIFO() && process.platform === 'linux')
+    return { stream: new Socket({ fd, writable: false }), size: null };
+  const size = about.isFile() && !/^\/(dev|proc\/\w+)\/fd\//.test(path) ? about.size : null;
+  return { stream: createReadStream(path, { fd, highWaterMark: CHUNK_BYTES }), size };
 }
 
-/**
- * Opens a file, or stdin for `-`. `resumeAt` is where an earlier run has come to; a file that has changed before that
- * place is read from its beginning, and `position` says so.
- * Rejects with the system's error, such as ENOENT; the lines reject with INVALID_ARGUMENT if stdin has changed.
- */
-export async function openInput(
-  path: string,
-  resumeAt: Position | null,
-  lineBytesMax: number,
-): Promise<Input> {
-  if (path === '-') {
-    const position = resumeAt ?? START;
-    const chunks = position.end === 0 ? process.stdin : skip(process.stdin, position, 'stdin');
-    const lines = splitLines(chunks, position, lineBytesMax);
-    return { name: 'stdin', bytes: null, position, lines, close: () => process.stdin.destroy() };
+/** Opens a path, or stdin for `-`. Rejects with the system's error, such as ENOENT, or with RingkeepError INVALID_ARGUMENT. */
+export async function openInput(path: string, options: ReadingOptions): Promise<Input> {
+  const { stream, size } = openStream(path);
+  let read = 0;
+  async function* counted(): Chunks {
+    for await (const chunk of stream as Chunks) {
+      read += chunk.length;
+      yield chunk;
+    }
   }
-  const about = await stat(path);
-  if (about.isDirectory()) throw new RingkeepError('INVALID_ARGUMENT', `${path} is a directory`);
-  const regular = about.isFile();
-  const same = resumeAt !== null && resumeAt.end > 0 && regular && (await beginsWith(path, resumeAt));
-  const position = same ? resumeAt : START;
-  const chunks = createReadStream(path, { start: position.end, highWaterMark: CHUNK_BYTES });
+  const reading = await beginReading(counted(), options);
   return {
-    name: path,
-    bytes: regular ? about.size : null,
-    position,
-    lines: splitLines(chunks, position, lineBytesMax),
-    close: () => chunks.destroy(),
+    ...reading,
+    name: path === '-' ? 'stdin' : path,
+    size,
+    bytesRead: () => read,
+    close: () => stream.destroy(),
   };
+}
+
+/** Reads the lines up to a position; resolves with whether they are those that led to it before. */
+export async function skipTo({ lines }: Input, position: Position): Promise<boolean> {
+  // Not `for await`, which would end the lines.
+  const rest = lines[Symbol.asyncIterator]();
+  for (let next = await rest.next(); !next.done; next = await rest.next()) {
+    const { end, checksum } = next.value;
+    if (end >= position.end) return end === position.end && checksum === position.checksum;
+  }
+  return false;
+}
+
+/** Returns the first few lines that are not blank, as text, and the input with all of its lines. */
+export async function firstLines(input: Input): Promise<[string[], Input]> {
+  const isFilled = ({ bytes }: Line): boolean => bytes?.some((byte) => byte > 0x20) ?? false;
+  const { head, all } = await peek(
+    input.lines,
+    (seen) => seen.length >= 100 || seen.filter(isFilled).length >= 3,
+  );
+  return [head.filter(isFilled).map(({ bytes }) => Buffer.from(bytes!).toString()), { ...input, lines: all }];
 }

@@ -47,15 +47,12 @@ describe('LineSplitter', () => {
     );
   });
 
-  it('tells where each line ends and the checksum up to there, so that a later splitter can go on', () => {
+  it('tells where each line ends and the checksum up to there', () => {
     const input = Buffer.from('one\r\ntwo\nthree\nfour', 'utf8');
     const lines = split([input.subarray(0, 7), input.subarray(7)]);
     for (const [index, { number, end, checksum }] of lines.entries()) {
       expect(number).toBe(index + 1);
       expect(checksum).toBe(crc32c(input.subarray(0, end)));
-      const rest = new LineSplitter(1_000, { number, end, checksum });
-      const after = [...rest.push(input.subarray(end)), ...rest.finish()];
-      expect(after).toEqual(lines.slice(index + 1));
     }
     expect(lines.at(-1)?.end).toBe(input.length);
   });

@@ -1,14 +1,16 @@
 /**
- * Bytes to lines, for JSON Lines of any size: LF or CRLF, a byte order mark at the start, no newline needed at the end.
+ * Bytes to lines, for inputs of any size: a byte order mark at the start, no newline needed at the end. A line is a record as
+ * boundaries.ts ends it, which in tables and JSON arrays may be more or less than a line of the file.
  * Each line carries where it ends in the input and the checksum of the input up to there, so that an import can be
  * resumed and can tell that the input is still the same.
  * INVARIANT: it never holds more than `lineBytesMax` bytes of a line; of a longer one only its length is kept.
  */
 import { crc32c } from '../../common/crc32c.ts';
+import { type Boundary, CR, lineEnds } from './boundaries.ts';
 
 /** One line of the input. */
 export interface Line {
-  /** From 1. */
+  /** Of the line of the file where it begins, from 1. */
   readonly number: number;
   /** Without its end and without a byte order mark; null if it is longer than allowed. */
   readonly bytes: Uint8Array | null;
@@ -24,8 +26,6 @@ export type Position = Omit<Line, 'bytes'>;
 /** The beginning of the input. */
 export const START: Position = { number: 0, end: 0, checksum: 0 };
 
-const LF = 0x0a;
-const CR = 0x0d;
 const BYTE_ORDER_MARK = Uint8Array.of(0xef, 0xbb, 0xbf);
 
 function startsWithMark(bytes: Uint8Array): boolean {
@@ -35,24 +35,24 @@ function startsWithMark(bytes: Uint8Array): boolean {
 /** Divides chunks into lines. */
 export class LineSplitter {
   readonly #lineBytesMax: number;
+  readonly #boundary: Boundary;
   #parts: Uint8Array[] = [];
   #partBytes = 0;
-  #tooLong = false;
-  #number: number;
-  #end: number;
-  #checksum: number;
+  #newlines = 0;
+  #number = 1;
+  #isBlank = true;
+  #end = 0;
+  #checksum = 0;
 
-  constructor(lineBytesMax: number, position: Position = START) {
+  constructor(lineBytesMax: number, boundary: Boundary = lineEnds()) {
     this.#lineBytesMax = lineBytesMax;
-    this.#number = position.number;
-    this.#end = position.end;
-    this.#checksum = position.checksum;
+    this.#boundary = boundary;
   }
 
   /** Yields the lines that end in `chunk`, each after the one before was consumed. */
   *push(chunk: Uint8Array): Generator<Line, void, undefined> {
     let from = 0;
-    for (let at = chunk.indexOf(LF); at >= 0; at = chunk.indexOf(LF, from)) {
+    for (let at = this.#boundary.find(chunk, 0); at >= 0; at = this.#boundary.find(chunk, from)) {
       this.#take(chunk.subarray(from, at + 1), at - from);
       from = at + 1;
       yield this.#finish();
@@ -67,28 +67,32 @@ export class LineSplitter {
 
   /** Takes bytes of the open line; the first `length` of them are its content. */
   #take(bytes: Uint8Array, length: number): void {
+    const { newline } = this.#boundary;
+    for (let at = 0; this.#isBlank && at < length; at++) {
+      if (bytes[at] === newline) this.#number++;
+      this.#isBlank = bytes[at]! <= 0x20;
+    }
+    for (let at = bytes.indexOf(newline); at >= 0; at = bytes.indexOf(newline, at + 1)) this.#newlines++;
     this.#end += bytes.length;
     this.#checksum = crc32c(bytes, this.#checksum);
     this.#partBytes += bytes.length;
-    // A copy: the chunk's memory may be used again by the reader.
-    if (this.#partBytes <= this.#lineBytesMax) this.#parts.push(bytes.slice(0, length));
-    else {
-      this.#tooLong = true;
-      this.#parts = [];
-    }
+    if (this.#partBytes <= this.#lineBytesMax) this.#parts.push(bytes.subarray(0, length));
+    else this.#parts = [];
   }
 
   #finish(): Line {
-    this.#number++;
     let bytes: Uint8Array | null = null;
-    if (!this.#tooLong) {
+    if (this.#partBytes <= this.#lineBytesMax) {
       bytes = this.#parts.length === 1 ? this.#parts[0]! : Buffer.concat(this.#parts);
-      if (bytes[bytes.length - 1] === CR) bytes = bytes.subarray(0, bytes.length - 1);
-      if (this.#number === 1 && startsWithMark(bytes)) bytes = bytes.subarray(BYTE_ORDER_MARK.length);
+      bytes = bytes.subarray(0, bytes.findLastIndex((byte) => byte !== CR) + 1);
+      if (this.#end === this.#partBytes && startsWithMark(bytes))
+        bytes = bytes.subarray(BYTE_ORDER_MARK.length);
     }
+    const line = { number: this.#number, bytes, end: this.#end, checksum: this.#checksum };
     this.#parts = [];
     this.#partBytes = 0;
-    this.#tooLong = false;
-    return { number: this.#number, bytes, end: this.#end, checksum: this.#checksum };
+    this.#number = this.#newlines + 1;
+    this.#isBlank = true;
+    return line;
   }
 }

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { parseRecord } from './records.ts';
 
 function keyOf(line: string, field = 'id'): string | undefined {
-  return parseRecord(Buffer.from(line, 'utf8'), field, 'json')?.key;
+  return parseRecord(line, { key: field, codec: 'json' }).key.toString();
 }
 
 describe('parseRecord', () => {

@@ -1,66 +1,43 @@
 /**
- * A line of JSON Lines to a key and the value that is stored. Pure.
+ * A JSON object to a key and the value that is stored: a person's record, or a row of an export.
  * INVARIANT: with codec `json` the value is the line itself, less the space around it: numbers that JavaScript cannot hold,
  * the order of fields and repeated fields all survive.
  * INVARIANT: numbers that are written differently never become the same key: only whole numbers that JavaScript holds
  * exactly, in their plain form, are taken as keys.
  */
 import { CODEC_TAGS, encodeValue } from '../../client/codec.ts';
+import { encodeKey } from '../../client/options.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { textOf } from '../../common/text.ts';
-import type { EncodedValue } from '../values.ts';
+import { type Fields, MARK, markedRow, oldRow, type Row } from '../export-row.ts';
+import { parseExact, sourceOf } from '../json-source.ts';
+import { listed } from './table.ts';
 
 /** Codecs that can hold a JSON record. */
 export type RecordCodec = 'json' | 'msgpack';
 
-/** A record ready to be written. */
-export interface ImportRecord {
-  readonly key: string;
-  readonly value: EncodedValue;
+/** How records are taken. */
+export interface RecordOptions {
+  /** The field that is the key; without one, all records are rows of an export. */
+  readonly key?: string | undefined;
+  readonly codec: RecordCodec;
+  readonly oldExport?: boolean;
+}
+
+/** Whether marked rows are restored. Nobody who imports an export with `--key key` wants its values wrapped. */
+export function mayRestore({ key = 'key' }: RecordOptions): boolean {
+  return key === 'key';
 }
 
 function bad(why: string): RingkeepError {
   return new RingkeepError('INVALID_ARGUMENT', why);
 }
 
-/** Returns where a string of valid JSON ends that begins at `from`: behind its closing quote. */
-function endOfString(text: string, from: number): number {
-  let at = from;
-  for (;;) {
-    at = text.indexOf('"', at + 1);
-    let backslashes = 0;
-    while (text[at - 1 - backslashes] === '\\') backslashes++;
-    if (backslashes % 2 === 0) return at + 1;
-  }
-}
-
-/** Returns what is written behind the last top-level field of that name: the one that JSON.parse takes. */
-function sourceOf(text: string, field: string): string {
-  const opening = /\s*:\s*/y;
-  const token = /[^\s,}\]]*/y;
-  let depth = 0;
-  let source = '';
-  for (let at = 0; at < text.length; at++) {
-    const char = text[at];
-    if (char === '{' || char === '[') depth++;
-    else if (char === '}' || char === ']') depth--;
-    else if (char === '"') {
-      const end = endOfString(text, at);
-      opening.lastIndex = end;
-      // A colon behind a string makes it a name; a value has none.
-      if (depth === 1 && opening.test(text) && JSON.parse(text.slice(at, end)) === field) {
-        token.lastIndex = opening.lastIndex;
-        source = token.exec(text)?.[0] ?? '';
-      }
-      at = end - 1;
-    }
-  }
-  return source;
-}
-
-function keyOf(record: object, field: string, text: string): string {
-  const value = Object.hasOwn(record, field) ? (record as Record<string, unknown>)[field] : undefined;
-  if (value === undefined || value === null) throw bad(`there is no field "${field}"`);
+function keyOf(record: Fields, field: string, text: string): string {
+  const value = Object.hasOwn(record, field) ? record[field] : undefined;
+  if (value === undefined) throw bad(`there is no field "${field}" among ${listed(Object.keys(record))}`);
+  if (value === null) throw bad(`field "${field}" is null`);
+  if (value === '')
+    throw new RingkeepError('KEY_TOO_LARGE', `field "${field}" is empty; a key has 1 byte at least`);
   if (typeof value === 'string') return value;
   if (typeof value !== 'number') throw bad(`field "${field}" is neither text nor a number`);
   const key = String(value);
@@ -73,18 +50,10 @@ function keyOf(record: object, field: string, text: string): string {
 }
 
 /**
- * Returns the record of a line, or null for a blank line.
+ * Returns what is stored of a line.
  * @throws RingkeepError INVALID_ARGUMENT that says what is wrong with the line
  */
-export function parseRecord(
-  line: Uint8Array | null,
-  keyField: string,
-  codec: RecordCodec,
-): ImportRecord | null {
-  if (line === null) throw new RingkeepError('VALUE_TOO_LARGE', 'the line is too long');
-  const text = textOf(line)?.trim();
-  if (text === undefined) throw bad('the line is not UTF-8');
-  if (text === '') return null;
+export function parseRecord(text: string, options: RecordOptions): Row {
   let record: unknown;
   try {
     record = JSON.parse(text);
@@ -94,7 +63,14 @@ export function parseRecord(
   if (record === null || typeof record !== 'object' || Array.isArray(record)) {
     throw bad('the line is not a JSON object');
   }
-  const key = keyOf(record, keyField, text);
-  const bytes = codec === 'json' ? Buffer.from(text, 'utf8') : encodeValue('msgpack', record);
-  return { key, value: { bytes, codec: CODEC_TAGS[codec] } };
+  const fields = record as Fields;
+  const codec = CODEC_TAGS[options.codec];
+  if (MARK in fields && mayRestore(options)) return markedRow(fields, text);
+  if (options.oldExport) return oldRow(fields, text, codec);
+  if (options.key === undefined)
+    throw bad(`the line has no field "${MARK}", as rows of an export have; records need --key`);
+  const key = encodeKey(keyOf(fields, options.key, text));
+  const value =
+    options.codec === 'json' ? Buffer.from(text, 'utf8') : encodeValue('msgpack', parseExact(text));
+  return { key, value, codec, expiresAt: 0 };
 }

@@ -1,0 +1,123 @@
+/**
+ * The bytes of an input as UTF-8: unpacked if they are gzip, converted if they have another encoding.
+ * INVARIANT: no code page is guessed, and no byte is replaced: most text is valid in all of them, and means something else in each.
+ */
+import { pipeline, Readable } from 'node:stream';
+import { createGunzip } from 'node:zlib';
+import iconv from 'iconv-lite';
+import { RingkeepError } from '../../common/errors.ts';
+import { encodingOf } from '../saved-text.ts';
+
+/** Bytes as they come. */
+export type Chunks = AsyncIterable<Uint8Array>;
+
+/** What cannot be read, by its first bytes. */
+const FOREIGN = {
+  '504b0304': 'a zip archive or a workbook (.xlsx, .ods); unpack it, or save it as CSV',
+  d0cf11e0: 'a workbook (.xls); save it as CSV',
+  '28b52ffd': 'packed with zstd; pipe it through zstdcat',
+  fd377a58: 'packed with xz; pipe it through xzcat',
+  '425a6839': 'packed with bzip2; pipe it through bzcat',
+} as Readonly<Record<string, string>>;
+
+/** Reads until the `head` is `enough` or nothing is left. `all` gives the head again, and the rest. */
+export async function peek<T>(
+  source: AsyncIterable<T>,
+  enough: (head: readonly T[]) => boolean,
+): Promise<{ readonly head: readonly T[]; readonly all: AsyncIterable<T> }> {
+  const rest = source[Symbol.asyncIterator]();
+  const head: T[] = [];
+  while (!enough(head)) {
+    const next = await rest.next();
+    if (next.done) break;
+    head.push(next.value);
+  }
+  async function* all(): AsyncGenerator<T> {
+    yield* head;
+    yield* { [Symbol.asyncIterator]: () => rest };
+  }
+  return { head, all: all() };
+}
+
+async function firstBytes(chunks: Chunks): Promise<[Buffer, Chunks]> {
+  const { head, all } = await peek(chunks, (seen) => Buffer.concat(seen).length >= 4);
+  return [Buffer.concat(head).subarray(0, 4), all];
+}
+
+async function* unpacked(chunks: Chunks): Chunks {
+  try {
+    yield* pipeline(Readable.from(chunks, { objectMode: false }), createGunzip(), () => {});
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException;
+    if (!code?.startsWith('Z_')) throw error;
+    throw new RingkeepError('INVALID_ARGUMENT', `the gzip data is damaged or cut off: ${message}`);
+  }
+}
+
+/** Returns what decodes a chunk, or without one the rest; to null, if the bytes are not of the encoding. */
+function decoderOf(encoding: string): (chunk?: Uint8Array) => string | null {
+  if (/^utf-16[lb]e$/.test(encoding)) {
+    const strict = new TextDecoder(encoding, { fatal: true });
+    return (chunk) => {
+      try {
+        return strict.decode(chunk, { stream: chunk !== undefined });
+      } catch {
+        return null;
+      }
+    };
+  }
+  // Node's own decoder takes windows-1252 for Latin-1, and loses the euro sign.
+  const lenient = iconv.getDecoder(encoding);
+  return (chunk) => {
+    const text = chunk === undefined ? (lenient.end() ?? '') : lenient.write(Buffer.from(chunk));
+    return text.includes('\ufffd') ? null : text;
+  };
+}
+
+async function* converted(chunks: Chunks, encoding: string): Chunks {
+  const decode = decoderOf(encoding);
+  const utf8 = (text: string | null): Uint8Array => {
+    if (text !== null) return Buffer.from(text);
+    throw new RingkeepError(
+      'INVALID_ARGUMENT',
+      `the input is cut off, or has bytes that are not ${encoding}`,
+    );
+  };
+  for await (const chunk of chunks) yield utf8(decode(chunk));
+  yield utf8(decode());
+}
+
+/** Whether an encoding of that name can be read. */
+export function isEncoding(name: string): boolean {
+  return !/hex|base64|^_/i.test(name) && iconv.encodingExists(name);
+}
+
+/**
+ * Returns an input as UTF-8. What its first bytes show counts before the encoding that is `named`.
+ * It and the text reject with RingkeepError INVALID_ARGUMENT.
+ */
+export async function decoded(
+  input: Chunks,
+  named = 'utf-8',
+): Promise<{ readonly text: Chunks; readonly isConverted: boolean }> {
+  let [first, chunks] = await firstBytes(input);
+  if (first[0] === 0x1f && first[1] === 0x8b) [first, chunks] = await firstBytes(unpacked(chunks));
+  const foreign = FOREIGN[first.toString('hex')];
+  if (foreign !== undefined) throw new RingkeepError('INVALID_ARGUMENT', `the input is ${foreign}`);
+  const encoding = encodingOf(first) ?? named;
+  const isConverted = !/^utf-?8$/i.test(encoding);
+  return { text: isConverted ? converted(chunks, encoding) : chunks, isConverted };
+}
+
+/** Returns the error of a line that is not UTF-8, with one of its words in three code pages. */
+export function notUtf8(line: Uint8Array): RingkeepError {
+  const [word = ''] =
+    /\w{0,12}[\x80-\xff][\w\x80-\xff]{0,12}/.exec(Buffer.from(line).toString('latin1')) ?? [];
+  const readings = ['windows-1252', 'windows-1250', 'windows-1251'].map(
+    (page) => `${page} reads "${iconv.decode(Buffer.from(word, 'latin1'), page)}"`,
+  );
+  return new RingkeepError(
+    'INVALID_ARGUMENT',
+    `the line is not UTF-8; name its code page: --encoding ${readings.join(', ')}`,
+  );
+}

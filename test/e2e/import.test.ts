@@ -1,0 +1,106 @@
+/** `import` and `batch` with the files, pipes and folders that people have. */
+import { execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { open } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest';
+import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
+import { runCommand } from '../support/command.ts';
+
+let cluster: OperatedCluster;
+let folder: string;
+let file: string;
+beforeEach(async () => {
+  cluster = await sharedCluster({ nodes: 1 });
+  folder = mkdtempSync(join(tmpdir(), 'ringkeep-test-'));
+  file = join(folder, 'input');
+});
+afterEach(async () => {
+  await cluster.close();
+  rmSync(folder, { recursive: true });
+});
+
+it('keeps rejected lines once over a resumption, in a file that the same options import', async () => {
+  writeFileSync(file, 'Customers\nid;name\n1;Zoë;x\n2;Ada\n3;"Ré\nmy";x\n', 'latin1');
+  const flags = ['--key', 'id', '--encoding', 'windows-1252'];
+  expect((await cluster.run(['import', file, ...flags, '--max-errors', '1'])).stdout).toContain(
+    'stopped after line 4',
+  );
+  const rejected = `${file}.rejected`;
+  expect(await cluster.run(['import', file, ...flags])).toMatchObject({
+    status: 1,
+    stdout: expect.stringContaining(rejected),
+  });
+  const kept = readFileSync(rejected, 'utf8');
+  expect(kept).toBe('\ufeffid;name\n1;Zoë;x\n3;"Ré\nmy";x\n');
+  writeFileSync(rejected, kept.replaceAll(';x', ''));
+  expect(await cluster.run(['import', rejected, ...flags, '--rejected', rejected])).toMatchObject({
+    status: 2,
+  });
+  expect(await cluster.run(['import', rejected, ...flags])).toMatchObject({ status: 0 });
+  expect(await cluster.connect().getMany(['1', '2', '3'])).toMatchObject([
+    { name: 'Zoë' },
+    { name: 'Ada' },
+    { name: 'Ré\nmy' },
+  ]);
+});
+
+it('says so when nothing can be written beside the input', async () => {
+  writeFileSync(file, '{"id":1}\nbad\nworse\n');
+  // Stops root too, as a mode would not.
+  for (const name of ['ringkeep-import.tmp', 'rejected']) mkdirSync(`${file}.${name}`);
+  const args = ['import', file, '--key', 'id', '--max-errors', '1', '--json', '--url', cluster.url];
+  const { stdout, stderr } = await runCommand(args, { env: { ...process.env, TMPDIR: folder } });
+  expect(stderr).toMatch(/without a checkpoint.*\n.*more than 1 bad lines/);
+  expect(readFileSync(JSON.parse(stdout).rejected, 'utf8')).toBe('bad\n');
+});
+
+it('shows the first records in a dry run, and the columns without a key', async () => {
+  writeFileSync(file, `id,zip\n${'a,007\n'.repeat(20)}`);
+  expect(await cluster.run(['import', file, '--key', 'id', '--dry-run'])).toMatchObject({
+    status: 0,
+    stdout: '"a"\tjson\t{"id":"a","zip":"007"}\n'.repeat(10),
+  });
+  expect(await cluster.run(['import', file])).toMatchObject({
+    status: 2,
+    stderr: expect.stringMatching(/--key.*"id", "zip"/),
+  });
+  expect([await cluster.connect().count(), readdirSync(folder)]).toEqual([0, ['input']]);
+});
+
+it.runIf(process.platform === 'linux')(
+  'takes what a named pipe brings at once, and can be interrupted while it is silent',
+  async () => {
+    execFileSync('mkfifo', [file]);
+    const program = join(import.meta.dirname, '../../bin/ringkeep.js');
+    const child = spawn(process.execPath, [program, 'import', file, '--key', 'id', '--url', cluster.url], {
+      stdio: 'ignore',
+    });
+    const pipe = await open(file, 'w');
+    onTestFinished(() => pipe.close());
+    await pipe.write('{"id":"a"}\n');
+    const db = cluster.connect();
+    await expect.poll(() => db.get('a'), { timeout: 30_000 }).toEqual({ id: 'a' });
+    child.kill('SIGINT');
+    expect(await once(child, 'exit')).toEqual([130, null]);
+    expect(await cluster.run(['import', '/dev/stdin', '--key', 'id'], 'id\nb\n')).toMatchObject({
+      status: 0,
+    });
+    expect([await db.count(), readdirSync(folder)]).toEqual([2, ['input']]);
+  },
+);
+
+it('a batch stores the numbers of its file, also from UTF-16', async () => {
+  const lines = [
+    '\ufeff{"type":"put","key":"{1}a","value":{"id": 1234567890123456789, "n": [1.10, "a b"]}}',
+    '{"type":"increment","key":"{1}b","delta":1234567890123456789}',
+  ];
+  expect(await cluster.run(['batch', '-'], Buffer.from(lines.join('\r\n'), 'utf16le'))).toMatchObject({
+    status: 0,
+  });
+  expect((await cluster.run(['export'])).stdout).toBe(
+    '{"id":1234567890123456789,"n":[1.10,"a b"]}\n1234567890123456789\n',
+  );
+});
