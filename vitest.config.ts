@@ -13,6 +13,8 @@ const EXHAUSTIVE = [
   'test/contract/store-damage.test.ts',
   'test/sim/{sim,rot,copy-turns}.test.ts',
 ];
+/** And those that wait under fake timers: in a shared process they would catch the timers that run out from earlier files. */
+const ON_VIRTUAL_TIME = ['src/client/{lease,lock,lock-contention}.test.ts'];
 const SIDE_BY_SIDE = {
   testTimeout: 60_000,
   hookTimeout: 60_000,
@@ -22,7 +24,7 @@ const SIDE_BY_SIDE = {
   isolate: false,
 };
 
-/** `unit` and `cluster` are `npm test`; CONTRIBUTING.md tells of the others. */
+/** `unit`, `timers` and `cluster` are `npm test`; CONTRIBUTING.md tells of the others. */
 export default defineConfig({
   test: {
     // The Docker engine of the container tests is stopped, and what it has written is removed.
@@ -31,8 +33,14 @@ export default defineConfig({
       {
         // bench/ imports src/ by `#src/`: see "imports" in package.json.
         ssr: { resolve: { conditions: ['ringkeep-source'] } },
-        test: { ...SIDE_BY_SIDE, name: 'unit', include: WITHOUT_PROCESSES, exclude: EXHAUSTIVE },
+        test: {
+          ...SIDE_BY_SIDE,
+          name: 'unit',
+          include: WITHOUT_PROCESSES,
+          exclude: [...EXHAUSTIVE, ...ON_VIRTUAL_TIME],
+        },
       },
+      { test: { ...SIDE_BY_SIDE, name: 'timers', include: ON_VIRTUAL_TIME, isolate: true } },
       { test: { ...SIDE_BY_SIDE, name: 'cluster', include: ['test/cluster/**/*.test.ts'] } },
       { test: { ...SIDE_BY_SIDE, name: 'exhaustive', include: EXHAUSTIVE } },
       {

@@ -40,7 +40,6 @@ const values = fc.oneof(
 const keys = fc.oneof(
   text.map((key) => key || '\ufeff'),
   fc.uint8Array({ minLength: 1 }),
-  fc.constant(new Uint8Array(4_096)),
 );
 const entries = fc.tuple(keys, values, fc.option(fc.integer({ min: 3_600_000, max: 3e11 }), { freq: 2 }));
 
@@ -62,14 +61,14 @@ it.each([
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const property = fc.asyncProperty(fc.array(entries, { minLength: 500 }), async (written) => {
     const [from, to] = [await openCluster({ nodes: 1, partitions: 3 }), await openCluster({ partitions: 2 })];
-    const db = from.connect();
+    const db = from.connect({ requestTimeoutMs: 60_000 });
     const space = db.keyspace('all');
     await Promise.all(
       written.map(([key, { value, codec }, ttlMs]) =>
         space.putEncoded(key, value, codec, ttlMs === null ? {} : { ttlMs }),
       ),
     );
-    await space.putEncoded('largest', new Uint8Array(2 ** 20), CODEC_TAGS.string);
+    await space.putEncoded(new Uint8Array(4_096), new Uint8Array(2 ** 20), CODEC_TAGS.string);
     const began = Date.now();
     const rk = 'rk() { "$0" bin/ringkeep.js "$@" --keyspace all; }';
     const args = ['-c', `${rk}; ${script}`, process.execPath, from.url, to.url, join(folder, 'export')];

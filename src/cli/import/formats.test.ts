@@ -100,6 +100,7 @@ describe('a table', () => {
 
   it('has its key in any letter case, and columns without a name', async () => {
     expect(await read(', ID ,__proto__\n0,a,id\n')).toEqual(['a={"column 1":"0","ID":"a","__proto__":"id"}']);
+    expect(await read('a, id, b\n, 1,"x, y"\n')).toEqual(['1={"a":"","id":"1","b":"x, y"}']);
     expect(await read('id\na b\n')).toEqual(['a b={"id":"a b"}']);
     expect(await read('id:a\n1:2\n', { delimiter: ':' })).toEqual(['1={"id":"1","a":"2"}']);
   });

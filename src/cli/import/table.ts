@@ -28,6 +28,11 @@ function invalid(why: string): RingkeepError {
 
 /** Null if its quotes are wrong. */
 function cellsOf(row: string, delimiter: string): string[] | null {
+  if (delimiter.length > 1) {
+    // Who types a space behind delimiters leaves one out now and then.
+    const padding = new RegExp(`(${delimiter[0]}) ?("[^"]*(?:""[^"]*)*")?`, 'g');
+    return cellsOf(`${delimiter[0]}${row}`.replace(padding, '$1$2').slice(1), delimiter[0]!);
+  }
   if (!row.includes('"')) return row.split(delimiter);
   const { data, errors } = Papa.parse<string[]>(`${row}\n`, { delimiter, newline: '\n' });
   return errors.length === 0 && data.length === 2 ? data[0]! : null;
@@ -45,8 +50,9 @@ function rowsOf(head: Uint8Array, newline: number, delimiter: string): Header[] 
       if (rows.length === HEADER_ROWS_MAX || /^\s*[{[]\s*"/.test(text)) return rows;
       const cells = (cellsOf(text, delimiter) ?? []).map((cell) => cell.trim());
       const names = cells.slice(0, cells.findLastIndex((cell) => cell !== '') + 1);
-      if (names.length > 0 && (names.length > 1 || !delimiter.endsWith(' ')))
-        rows.push({ line, delimiter, names });
+      const isUsed =
+        delimiter.length === 1 || (names.length > 1 && text.split(delimiter).length >= names.length);
+      if (names.length > 0 && isUsed) rows.push({ line, delimiter, names });
     }
   return rows;
 }
