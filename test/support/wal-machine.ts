@@ -11,6 +11,9 @@ import type { RecoveredReplica, ReplicaMeta, Wal, WalEntry } from '../../src/nod
 import { type OpenedWal, openWal } from '../../src/node/wal/wal.ts';
 import type { WriterOptions } from '../../src/node/wal/writer.ts';
 
+/** The salt of every machine's log. */
+export const SALT = Uint8Array.of(1, 2, 3, 4, 5, 6, 7, 8);
+
 /** Returns a seeded random function. */
 export function seeded(seed: number): () => number {
   return createRandom(seed).next;
@@ -116,7 +119,7 @@ export class Machine {
         },
       },
       options: this.options,
-      newSalt: () => Uint8Array.of(1, 2, 3, 4, 5, 6, 7, 8),
+      newSalt: () => SALT,
     });
     this.durableLsn = this.opened.lastLsn;
     return this.opened;

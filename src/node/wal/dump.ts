@@ -4,7 +4,7 @@
  * damage means for a partition is `replay.ts`.
  */
 import type { Disk } from '../../common/disk.ts';
-import { copiedPayload, decodeMark, decodeMeta, type MarkLine } from './payloads.ts';
+import { copiedPayload, decodeMark, decodeMeta, isWellFormed, type MarkLine } from './payloads.ts';
 import {
   FLAG_COPY,
   FLAG_RESET,
@@ -95,8 +95,9 @@ export function* dumpWal(disk: Disk, directory: string): Generator<DumpLine> {
       const { header, intact, payload } = piece;
       const { type, lsn, partition, index, epoch, payloadLength } = header;
       const name = TYPES[type] ?? String(type);
-      if (!intact) {
-        const reason = `payload of ${name} lsn ${lsn}, partition ${partition}, index ${index} is damaged`;
+      if (!intact || !isWellFormed(header, payload)) {
+        const record = `${name} lsn ${lsn}, partition ${partition}, index ${index}`;
+        const reason = intact ? `${record} is malformed` : `payload of ${record} is damaged`;
         yield { kind: 'bad', segment, offset, length: payloadLength, reason };
         continue;
       }

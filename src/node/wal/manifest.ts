@@ -11,6 +11,7 @@
  */
 import { crc32c } from '../../common/crc32c.ts';
 import { RingkeepError } from '../../common/errors.ts';
+import { type Fields, isCount, isListOf, parseFields } from '../../common/json-shape.ts';
 
 /** File name of the manifest in a WAL directory. */
 export const MANIFEST_NAME = 'MANIFEST';
@@ -47,6 +48,19 @@ export function encodeManifest(manifest: Manifest): Uint8Array {
   return Buffer.from(line + line);
 }
 
+function manifestOf({ format, salt, durableLsn, segments: pairs }: Fields): Manifest | null {
+  if (!isCount(format)) return null;
+  if (format > MANIFEST_VERSION) {
+    const known = `this build knows up to ${MANIFEST_VERSION}`;
+    throw new RingkeepError('FORMAT_TOO_NEW', `WAL manifest format ${format}, ${known}`);
+  }
+  if (typeof salt !== 'string' || !/^[0-9a-f]{16}$/.test(salt) || !isCount(durableLsn)) return null;
+  if (!isListOf(pairs, (pair) => isListOf(pair, isCount) && pair.length >= 2)) return null;
+  const segments = (pairs as [number, number][]).map(([number, baseLsn]) => ({ number, baseLsn }));
+  const ascend = segments.every(({ number }, at) => number > (segments[at - 1]?.number ?? -1));
+  return ascend ? { salt: Buffer.from(salt, 'hex'), durableLsn, segments } : null;
+}
+
 /** Decodes a manifest; null when both copies are damaged. Throws RingkeepError FORMAT_TOO_NEW. */
 export function decodeManifest(bytes: Uint8Array): Manifest | null {
   // Halves, not lines: a flipped bit can make or unmake the end of a line.
@@ -55,21 +69,8 @@ export function decodeManifest(bytes: Uint8Array): Manifest | null {
     const line = Buffer.from(bytes.subarray(from, from + half - 1)).toString('utf8');
     const json = line.slice(9);
     if (line.slice(0, 9) !== `${sum(json)} `) continue;
-    const fields = JSON.parse(json) as {
-      format: number;
-      salt: string;
-      durableLsn: number;
-      segments: [number, number][];
-    };
-    if (fields.format > MANIFEST_VERSION) {
-      const known = `this build knows up to ${MANIFEST_VERSION}`;
-      throw new RingkeepError('FORMAT_TOO_NEW', `WAL manifest format ${fields.format}, ${known}`);
-    }
-    return {
-      salt: Buffer.from(fields.salt, 'hex'),
-      durableLsn: fields.durableLsn,
-      segments: fields.segments.map(([number, baseLsn]) => ({ number, baseLsn })),
-    };
+    const manifest = manifestOf(parseFields(json) ?? {});
+    if (manifest !== null) return manifest;
   }
   return null;
 }

@@ -7,7 +7,18 @@
  *     copy:  epoch of the entry below, 0 if unknown, u64 | payload of the entry
  */
 
-import { byteView, getSafe, putSafe, recordLength } from './record.ts';
+import { isCount, isFields, isListOf, parseFields } from '../../common/json-shape.ts';
+import {
+  byteView,
+  FLAG_COPY,
+  getSafe,
+  putSafe,
+  type RecordHeader,
+  recordLength,
+  TYPE_ENTRY,
+  TYPE_MARK,
+  TYPE_META,
+} from './record.ts';
 import type { ReplicaMeta } from './types.ts';
 
 /** One line of a MARK: `lastEpoch` is the epoch of the entry at `lastIndex`, 0 if unknown. */
@@ -26,7 +37,7 @@ export function encodeMeta(meta: ReplicaMeta): Uint8Array {
   return Buffer.from(JSON.stringify(meta));
 }
 
-/** Decodes the payload of a META record, whose checksum was verified. */
+/** Decodes the payload of a META record, which `isWellFormed`. */
 export function decodeMeta(payload: Uint8Array): ReplicaMeta {
   return JSON.parse(Buffer.from(payload).toString('utf8')) as ReplicaMeta;
 }
@@ -74,7 +85,7 @@ export function encodeCopy(epochBelow: number, payload: Uint8Array): Uint8Array 
   return bytes;
 }
 
-/** Epoch of the entry below a copy, from the copy's payload, whose checksum was verified. */
+/** Epoch of the entry below a copy, from the copy's payload, which `isWellFormed`. */
 export function epochBelowCopy(payload: Uint8Array): number {
   return getSafe(byteView(payload).view, 0);
 }
@@ -82,4 +93,30 @@ export function epochBelowCopy(payload: Uint8Array): number {
 /** The entry's own payload in the payload of a copy, as a view. */
 export function copiedPayload(payload: Uint8Array): Uint8Array {
   return payload.subarray(COPY_HEAD_BYTES);
+}
+
+const isText = (value: unknown): boolean => typeof value === 'string';
+const isReplica = (value: unknown): boolean => isFields(value) && isText(value.id) && isText(value.node);
+
+function isMeta(payload: Uint8Array): boolean {
+  const meta = parseFields(Buffer.from(payload).toString('utf8'));
+  return (
+    meta !== null &&
+    [meta.replica, meta.reservationId].every(isText) &&
+    [meta.promiseEpoch, meta.configuration, meta.generation, meta.baseIndex, meta.baseEpoch].every(isCount) &&
+    [meta.ledEpoch ?? 0, meta.forgotAt ?? 0].every(Number.isFinite) &&
+    [meta.voters, meta.previousVoters].every((voters) => isListOf(voters, isReplica)) &&
+    isListOf(meta.lost ?? [], (keys) => isListOf(keys, isText) && keys.length === 2) &&
+    typeof meta.damaged === 'boolean'
+  );
+}
+
+/** Whether a record holds what its type says. Its checksums only tell that it was written so. */
+export function isWellFormed({ type, flags, index, epoch }: RecordHeader, payload: Uint8Array): boolean {
+  if (!isCount(index) || !isCount(epoch)) return false;
+  if (type === TYPE_ENTRY)
+    return index >= 1 && ((flags & FLAG_COPY) === 0 || payload.length >= COPY_HEAD_BYTES);
+  if (type === TYPE_MARK)
+    return decodeMark(payload).every(({ lastIndex, lastEpoch }) => isCount(lastIndex) && isCount(lastEpoch));
+  return type !== TYPE_META || isMeta(payload);
 }

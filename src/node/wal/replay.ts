@@ -8,7 +8,7 @@
  * INVARIANT: only a whole new identity (META with RESET) ends damage.
  * INVARIANT: a copy changes neither what a log holds nor where it ends.
  */
-import { decodeMark, decodeMeta, epochBelowCopy, type MarkLine } from './payloads.ts';
+import { decodeMark, decodeMeta, epochBelowCopy, isWellFormed, type MarkLine } from './payloads.ts';
 import {
   FLAG_COPY,
   FLAG_RESET,
@@ -105,6 +105,8 @@ export class Replay {
       badFrom = null;
       if (!piece.intact && this.#provenLsn < header.lsn) return this.#torn(where, from);
       if (!piece.intact) this.#damagedPayload(header, `${where} at ${offset}: payload damaged`);
+      else if (!isWellFormed(header, piece.payload))
+        this.#damagedPayload(header, `${where} at ${offset}: record malformed`);
       else this.#apply(piece, placement);
     }
     const lastDurable = (segment.nextBaseLsn ?? this.#provenLsn + 1) - 1;
@@ -146,8 +148,9 @@ export class Replay {
    * Whether a record can stand here: its lsn is not behind us, and a mark is readable or else worth nothing.
    */
   #fits(piece: Piece & { kind: 'record' }): boolean {
-    const { header, intact } = piece;
-    return header.type === TYPE_MARK ? intact && header.lsn >= this.lastLsn : header.lsn > this.lastLsn;
+    const { header, intact, payload } = piece;
+    if (header.type !== TYPE_MARK) return header.lsn > this.lastLsn;
+    return intact && header.lsn >= this.lastLsn && isWellFormed(header, payload);
   }
 
   #torn(where: string, offset: number): number {
