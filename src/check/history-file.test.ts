@@ -52,6 +52,39 @@ describe('readHistory', () => {
     ]);
   });
 
+  const ENCODINGS: Record<string, (text: string) => Buffer> = {
+    'UTF-8': (text) => Buffer.from(text),
+    'UTF-16LE': (text) => Buffer.from(text, 'utf16le'),
+    'UTF-16BE': (text) => Buffer.from(text, 'utf16le').swap16(),
+  };
+  it.each(Object.entries(ENCODINGS))(
+    'reads the same from %s, with any marks and line ends',
+    async (_, encode) => {
+      const events = [{ ...GOOD, client: 'ż🙂\u0a0a\ufeff' }, READ];
+      for (const start of ['', '\ufeff', '\r\n']) {
+        for (const end of ['\n', '\r\n', '\r\n \t\r\n\n']) {
+          const file = encode(events.map((event) => start + toJson(event) + end).join(''));
+          for (const size of [1, 3, 1_000]) expect(await read(file, size)).toEqual(events);
+        }
+      }
+    },
+  );
+
+  const LINE = `${toJson(GOOD)}\n`;
+  it.each([
+    ['CR alone', Buffer.from(`${toJson(GOOD)}\r`.repeat(2))],
+    ['UTF-32', Buffer.from(`\ufeff${LINE}`.replace(/./gs, '$&\0'), 'utf16le')],
+    ['UTF-16 amid UTF-8', Buffer.concat([Buffer.from(LINE), Buffer.from(LINE, 'utf16le')])],
+    ['not UTF-16LE', Buffer.from(LINE, 'utf16le').subarray(0, -1)],
+    ['nested deeper', Buffer.from(LINE.replace('1', '['.repeat(10_000) + ']'.repeat(10_000)))],
+  ])('names the cause: %s', async (cause, file) => {
+    await expect(read(file)).rejects.toThrow(cause);
+  });
+
+  it('refuses a line without an end before it fills the memory', async () => {
+    await expect(read(Buffer.alloc(65 << 20, 'x'), 1 << 20)).rejects.toThrow('line 1: it has no end');
+  });
+
   it('skips remarks, and takes an operation that has not ended', async () => {
     const remark = '{"event":"split","time":12}\n';
     const open = { ...GOOD, return: undefined, output: undefined, keyspace: undefined };
@@ -89,6 +122,7 @@ describe('parseEvent', () => {
     ['return and output', { ...GOOD, output: null }],
     ['result', { ...GOOD, output: { result: 'fine' } }],
     ['code', { ...GOOD, output: { result: 'unknown', code: 'NO_SUCH' } }],
+    ['code', { ...GOOD, output: { result: 'unknown', code: { toString: 0 } } }],
     ['version', { ...GOOD, output: { result: 'ok', version: 0 } }],
     ['durability', { ...GOOD, output: { result: 'ok', durability: 'some' } }],
     ['level', { ...READ, level: 'any' }],

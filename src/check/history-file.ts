@@ -5,8 +5,10 @@
  */
 import { ERROR_CODES, RingkeepError } from '../common/errors.ts';
 import type { HistoryCondition, HistoryEvent, HistoryOutput } from '../common/history.ts';
+import { type Fields, isFields, isTooDeep, JSON_DEPTH_MAX } from '../common/json-shape.ts';
 
-type Fields = Readonly<Record<string, unknown>>;
+/** More than the JSON of the largest value; a file without line ends is refused before it fills the memory. */
+const LINE_LENGTH_MAX = 64 * 1024 * 1024;
 
 const OPERATIONS: readonly unknown[] = ['get', 'put', 'delete', 'increment', 'touch', 'expire', 'watch'];
 /** They may have a condition. */
@@ -20,10 +22,6 @@ class Malformed extends Error {}
 
 function must(holds: boolean, what: string): asserts holds {
   if (!holds) throw new Malformed(what);
-}
-
-function isFields(value: unknown): value is Fields {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 function oneOf(fields: Fields, name: string, allowed: readonly unknown[]): void {
@@ -65,7 +63,10 @@ function checkWriteAnswer(event: Fields, output: Fields): void {
 function checkOutput(event: Fields, output: unknown): asserts output is HistoryOutput {
   must(isFields(output), 'output is no object');
   must(RESULTS.includes(output.result), `output.result is none of ${RESULTS.join(', ')}`);
-  must(output.code === undefined || Object.hasOwn(ERROR_CODES, String(output.code)), 'code is no error code');
+  must(
+    output.code === undefined || (typeof output.code === 'string' && Object.hasOwn(ERROR_CODES, output.code)),
+    'code is no error code',
+  );
   if (output.result !== 'ok') return;
   if (event.op !== 'get' && event.op !== 'watch') return checkWriteAnswer(event, output);
   must(typeof output.found === 'boolean', 'a read that succeeded has found');
@@ -93,6 +94,7 @@ function isOk(output: unknown): boolean {
 /** Checks that a value is an event. Throws Malformed. */
 function checkEvent(event: unknown): HistoryEvent {
   must(isFields(event), 'it is no object');
+  must(!isTooDeep(event), `it is nested deeper than ${JSON_DEPTH_MAX} levels`);
   must(OPERATIONS.includes(event.op), `op is none of ${OPERATIONS.join(', ')}`);
   must(typeof event.client === 'string' && event.client !== '', 'client is no text');
   must(typeof event.key === 'string' && event.key !== '', 'key is no text');
@@ -129,17 +131,26 @@ function bad(line: number, what: string): RingkeepError {
   return new RingkeepError('INVALID_ARGUMENT', `line ${line}: ${what}`);
 }
 
+function whyNoJson(text: string): string {
+  if (text.includes('\0'))
+    return 'it has zero bytes, as UTF-32 has, or UTF-16 amid UTF-8; save the file as UTF-8';
+  if (/\}\r+\{/.test(text)) return 'its events are parted by CR alone; end lines with LF or CRLF';
+  return 'it is not JSON';
+}
+
 /**
  * Returns the event of a line, or null for an empty line or a remark. `line` is its number from 1.
  * @throws RingkeepError INVALID_ARGUMENT that names the line
  */
 export function parseEvent(text: string, line: number): HistoryEvent | null {
-  if (text.trim() === '') return null;
+  // This takes byte-order marks away too: files that were joined have them in the middle.
+  const json = text.trim();
+  if (json === '') return null;
   let value: unknown;
   try {
-    value = JSON.parse(text);
+    value = JSON.parse(json);
   } catch {
-    throw bad(line, 'it is not JSON');
+    throw bad(line, whyNoJson(json));
   }
   if (isFields(value) && value.op === undefined && typeof value.event === 'string') return null;
   try {
@@ -150,31 +161,54 @@ export function parseEvent(text: string, line: number): HistoryEvent | null {
   }
 }
 
+/** By the byte-order mark, or by the zero that UTF-16 has beside the first character, which is ASCII. */
+function encodingOf([first, second]: Uint8Array): string {
+  if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return 'UTF-16LE';
+  if ((first === 0xfe && second === 0xff) || (first === 0 && second)) return 'UTF-16BE';
+  return 'UTF-8';
+}
+
+/** Yields the text of bytes, piece by piece. `line` tells where the reader is, for an error. */
+async function* decoded(chunks: AsyncIterable<Uint8Array>, line: () => number): AsyncGenerator<string> {
+  let decoder: InstanceType<typeof TextDecoder> | undefined;
+  const decode = (bytes: Uint8Array, stream: boolean): string => {
+    decoder ??= new TextDecoder(encodingOf(bytes), { fatal: true });
+    try {
+      return decoder.decode(bytes, { stream });
+    } catch {
+      throw bad(line(), `there are bytes behind here that are not ${decoder.encoding.toUpperCase()}`);
+    }
+  };
+  let held = Buffer.alloc(0);
+  for await (const chunk of chunks) {
+    held = Buffer.concat([held, chunk]);
+    if (held.length < 2) continue;
+    yield decode(held, true);
+    held = Buffer.alloc(0);
+  }
+  yield decode(held, false);
+}
+
 /**
- * Yields the events of a stream of bytes.
+ * Yields the events of a stream of bytes in UTF-8 or UTF-16.
  * @throws RingkeepError INVALID_ARGUMENT that names the line
  */
 export async function* readHistory(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<HistoryEvent> {
-  const decoder = new TextDecoder('utf-8', { fatal: true });
   let rest = '';
   let line = 0;
-  const decode = (chunk?: Uint8Array) => {
-    try {
-      return chunk === undefined ? decoder.decode() : decoder.decode(chunk, { stream: true });
-    } catch {
-      throw bad(line + 1, 'there are bytes behind here that are not UTF-8');
-    }
-  };
   const take = function* (lines: readonly string[]) {
     for (const text of lines) {
       const event = parseEvent(text, ++line);
       if (event !== null) yield event;
     }
   };
-  for await (const chunk of chunks) {
-    const lines = (rest + decode(chunk)).split('\n');
+  for await (const text of decoded(chunks, () => line + 1)) {
+    const lines = text.split('\n');
+    lines[0] = rest + lines[0];
     rest = lines.pop()!;
     yield* take(lines);
+    if (rest.length > LINE_LENGTH_MAX)
+      throw bad(line + 1, `it has no end within ${LINE_LENGTH_MAX} characters`);
   }
-  yield* take([rest + decode()]);
+  yield* take([rest]);
 }
