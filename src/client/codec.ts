@@ -39,6 +39,8 @@ const PACKR_OPTIONS: object = {
   int64AsType: 'auto',
   moreTypes: false,
   useToJSON: false,
+  // With references a few bytes stand for a value that holds itself, or for gigabytes.
+  structuredClone: false,
 };
 const packr = new Packr(PACKR_OPTIONS);
 // Fatal, so that broken text is an error and not a value nobody stored; a leading U+FEFF belongs to the text.

@@ -3,10 +3,12 @@
  * own writes and never goes back: a replica answers when it has decided what the session has seen there.
  * INVARIANT: `index` and the marks only grow, until a loss was told; a mark goes only when a state that holds it was seen.
  */
-import { pack, unpack } from 'msgpackr';
+import { pack } from 'msgpackr';
 import { RingkeepError } from '../common/errors.ts';
+import { isCount } from '../common/json-shape.ts';
 import { PARTITIONS_MAX, SESSION_MARKS_MAX } from '../common/limits.ts';
 import type { GetOperation, Receipt, SessionMark, Value } from '../common/wire/messages.ts';
+import { CODEC_TAGS, decodeValue } from './codec.ts';
 
 /** Of one partition. */
 interface Seen {
@@ -127,10 +129,6 @@ export class Session {
   }
 }
 
-function isCount(value: unknown): value is number {
-  return Number.isSafeInteger(value) && (value as number) >= 0;
-}
-
 function isRow(row: unknown): row is TokenRow {
   if (!Array.isArray(row) || row.length !== 4) return false;
   const [partition, index, early, overflowed] = row;
@@ -143,7 +141,7 @@ function isRow(row: unknown): row is TokenRow {
 function readToken(token: string): TokenRow[] {
   let parts: unknown;
   try {
-    parts = unpack(Buffer.from(token, 'base64url'));
+    parts = decodeValue(CODEC_TAGS.msgpack, Buffer.from(token, 'base64url'));
   } catch {
     parts = null;
   }

@@ -3,11 +3,13 @@
  * Pure, but for the codec of the token that says the same to another process.
  * INVARIANT: while there is a `cursor`, keys before it have been told as of `index`, and those from it on not at all.
  */
-import { pack, unpack } from 'msgpackr';
+import { pack } from 'msgpackr';
 import { asBuffer } from '../common/bytes.ts';
 import { RingkeepError } from '../common/errors.ts';
 import { hashBytes } from '../common/hash.ts';
+import { isCount } from '../common/json-shape.ts';
 import { PARTITIONS_MAX } from '../common/limits.ts';
+import { CODEC_TAGS, decodeValue } from './codec.ts';
 import type { Range } from './range.ts';
 
 /** Of one partition. */
@@ -36,10 +38,6 @@ export function tokenOf(fingerprint: string, positions: ReadonlyMap<number, Posi
   return Buffer.from(pack([TOKEN_VERSION, fingerprint, rows])).toString('base64url');
 }
 
-function isCount(value: unknown): value is number {
-  return Number.isSafeInteger(value) && (value as number) >= 0;
-}
-
 function isRow(row: unknown): row is TokenRow {
   if (!Array.isArray(row) || row.length !== 4) return false;
   const [partition, index, skip, cursor] = row;
@@ -59,7 +57,7 @@ function isRow(row: unknown): row is TokenRow {
 export function positionsOf(token: string, fingerprint: string): Map<number, Position> {
   let parts: unknown;
   try {
-    parts = unpack(Buffer.from(token, 'base64url'));
+    parts = decodeValue(CODEC_TAGS.msgpack, Buffer.from(token, 'base64url'));
   } catch {
     parts = null;
   }
@@ -79,7 +77,6 @@ export function positionsOf(token: string, fingerprint: string): Map<number, Pos
   return new Map(
     rows.map(([partition, index, skip, cursor]) => [
       partition,
-      // A copy: decoded bytes are a view of the whole token.
       { index, skip, cursor: cursor === null ? null : Uint8Array.from(cursor) },
     ]),
   );

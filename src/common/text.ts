@@ -2,6 +2,7 @@
  * Stored keys and values as text. JSON has no bytes and no big integers of JavaScript: bytes become
  * `{"$base64":"..."}`, big integers plain digits. The command line prints values so, and histories hold them so.
  */
+import { RingkeepError } from './errors.ts';
 
 /** Tag of the codec that shows counters: decimal digits. A put with this tag sets a counter. */
 export const CODEC_COUNTER = 5;
@@ -44,16 +45,29 @@ function writesItself(value: object): boolean {
   return typeof (value as { toJSON?: unknown }).toJSON === 'function';
 }
 
-/** Returns JSON of any decoded value, on one line. */
-export function toJson(value: unknown): string {
+function jsonOf(value: unknown): string {
   if (typeof value === 'bigint') return value.toString();
   if (value instanceof Uint8Array) return `{"$base64":"${Buffer.from(value).toString('base64')}"}`;
-  if (Array.isArray(value)) return `[${value.map(toJson).join(',')}]`;
+  if (Array.isArray(value)) return `[${value.map(jsonOf).join(',')}]`;
   if (value === null || typeof value !== 'object' || writesItself(value)) {
     return JSON.stringify(value) ?? 'null';
   }
   const fields = Object.entries(value).filter(([, field]) => field !== undefined);
-  return `{${fields.map(([name, field]) => `${JSON.stringify(name)}:${toJson(field)}`).join(',')}}`;
+  return `{${fields.map(([name, field]) => `${JSON.stringify(name)}:${jsonOf(field)}`).join(',')}}`;
+}
+
+/**
+ * Returns JSON of any decoded value, on one line.
+ * @throws RingkeepError INVALID_ARGUMENT for one of thousands of levels
+ */
+export function toJson(value: unknown): string {
+  try {
+    return jsonOf(value);
+  } catch (cause) {
+    if (!(cause instanceof RangeError)) throw cause;
+    const text = 'the value is too deeply nested, or too long, to be shown as JSON';
+    throw new RingkeepError('INVALID_ARGUMENT', text, 'not_applied', { cause });
+  }
 }
 
 /** Returns a key as JSON: its text, or as bytes if it is not UTF-8. */
