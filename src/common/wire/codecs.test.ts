@@ -98,13 +98,9 @@ function survives<T>(arbitrary: fc.Arbitrary<T>, hot: GenericCodec<T>): void {
       try {
         hot.deserialize(encoded);
       } catch (error) {
-        // Nested rare messages are read by the generic decoder, which has errors of its own.
-        const code = (error as { code?: string }).code;
-        const generic = error instanceof RangeError || (error instanceof Error && code === undefined);
-        expect(generic || code === 'INVALID_ARGUMENT' || code === 'MESSAGE_TOO_LARGE', String(error)).toBe(
-          true,
+        expect(['INVALID_ARGUMENT', 'MESSAGE_TOO_LARGE'], String(error)).toContain(
+          (error as { code?: string }).code,
         );
-        expect(error).not.toBeInstanceOf(TypeError);
       }
     }),
     { numRuns: 600 },

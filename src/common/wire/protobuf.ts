@@ -190,6 +190,17 @@ export function broken(what: string): RingkeepError {
   return new RingkeepError('INVALID_ARGUMENT', `malformed message: ${what}`);
 }
 
+/** Returns a decoder of the protobuf library that refuses as ours do, and not with a RangeError. */
+export function refusing<T>(decode: (bytes: Buffer) => T): (bytes: Buffer) => T {
+  return (bytes) => {
+    try {
+      return decode(bytes);
+    } catch (error) {
+      throw broken((error as Error).message);
+    }
+  };
+}
+
 /**
  * Reads fields from `[at, end)` of a buffer. `next` moves to a field; then exactly one of the value readers, or `skip`.
  * A known field with another wire type than its own is refused.

@@ -41,7 +41,7 @@ import type {
   Welcome,
 } from './messages.ts';
 import { peerBatchCodec } from './peer-codec.ts';
-import { tooMany } from './protobuf.ts';
+import { refusing, tooMany } from './protobuf.ts';
 import { receiptCodec, serverMessageCodec } from './reply-codec.ts';
 import { clientMessageCodec, type GenericCodec, unaryRequestCodec } from './request-codec.ts';
 
@@ -88,7 +88,11 @@ function lookup(name: string): AnyDefinition {
 function service(name: string): ServiceDefinition {
   const definition = lookup(name);
   assert(!('format' in definition), `${name} is a service`);
-  return definition as ServiceDefinition;
+  const own = Object.entries(definition as ServiceDefinition).map(([key, found]) => {
+    const requestDeserialize = refusing(found.requestDeserialize);
+    return [key, { ...found, requestDeserialize, responseDeserialize: refusing(found.responseDeserialize) }];
+  });
+  return Object.fromEntries(own);
 }
 
 /** A method with the types of its messages. */
@@ -151,7 +155,7 @@ function messageCodec<T>(name: string): GenericCodec<T> {
   });
   return {
     serialize: (message) => codec().serialize(message),
-    deserialize: (bytes) => codec().deserialize(bytes),
+    deserialize: refusing((bytes) => codec().deserialize(bytes)),
   };
 }
 
