@@ -3,7 +3,7 @@ import { defineConfig } from 'vitest/config';
 
 const WITHOUT_PROCESSES = [
   '{src,bench}/**/*.test.ts',
-  'test/{sim,contract}/**/*.test.ts',
+  'test/{sim,contract,fuzz}/**/*.test.ts',
   'test/mutants/list.test.ts',
 ];
 /** Of these, the ones that try every bit, step or seed. */

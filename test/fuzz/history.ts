@@ -1,0 +1,43 @@
+/** History files as `check-history` reads them, and the check of what was read, as far as a few steps go. */
+import { readHistory } from '../../src/check/history-file.ts';
+import { checkKey } from '../../src/check/key-check.ts';
+import type { HistoryEvent } from '../../src/common/history.ts';
+import { createRandom } from '../../src/common/random.ts';
+import { toJson } from '../../src/common/text.ts';
+import { makeHistory, put, watched } from '../support/histories.ts';
+import type { Target } from './target.ts';
+
+const RECIPE = {
+  ...{ operations: 5, clients: 2, values: 3, conditions: 0.3, unknown: 0.2, notApplied: 0.1 },
+  ...{ versions: 0.5, durationMax: 5, kinds: ['get', 'put', 'delete', 'increment'] as const },
+};
+const LIMITS = { stepsMax: 10_000, configurationsMax: 10_000, now: () => 0, deadline: 1, minimizeMs: 1 };
+const RARE = [
+  { event: 'split', time: 0 },
+  { ...put('ż', { list: [1] }, [1, 2], { version: 1 }), ttlMs: 5 },
+  watched('w/1', { list: [1] }, 1, 3),
+  { ...put('b', undefined, [4, 5], { version: 2 }), op: 'touch', ttlMs: 1 },
+  put('c', Buffer.of(255), [4, 6], { result: 'unknown', code: 'DEADLINE_EXCEEDED' }),
+];
+
+async function* chunksOf(bytes: Buffer): AsyncGenerator<Buffer> {
+  for (let at = 0, size = 1; at < bytes.length; at += size, size *= 4) yield bytes.subarray(at, at + size);
+}
+
+export const history: Target = {
+  samples() {
+    const made = [1, 2, 3, 4, 5, 6].map((seed) => makeHistory(createRandom(seed), RECIPE));
+    const windows = `\ufeff${RARE.map(toJson).join('\r\n\r\n')}`;
+    return [
+      ...made.map((events) => Buffer.from(`${events.map(toJson).join('\n')}\n`)),
+      Buffer.from(windows),
+      Buffer.from(windows, 'utf16le'),
+    ];
+  },
+  async read(bytes) {
+    const events: HistoryEvent[] = [];
+    for await (const event of readHistory(chunksOf(bytes))) events.push(event);
+    // Cloned as on their way to the checker's threads.
+    if (events.length > 0) toJson(checkKey(structuredClone(events), LIMITS));
+  },
+};

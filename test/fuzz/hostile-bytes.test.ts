@@ -1,0 +1,29 @@
+/** Inputs that lead a library astray, each spelled out: a seed means other bytes as soon as a sample changes. */
+import { expect, it } from 'vitest';
+import { CODEC_TAGS, decodeValue } from '../../src/client/codec.ts';
+import { Session } from '../../src/client/session.ts';
+import { positionsOf } from '../../src/client/watch-position.ts';
+import { toJson } from '../../src/common/text.ts';
+import { methods } from '../../src/common/wire/schema.ts';
+
+it('a message that ends early is malformed, whichever codec reads it', () => {
+  for (const { requestDeserialize, responseDeserialize } of Object.values(methods)) {
+    for (const decode of [requestDeserialize, responseDeserialize])
+      expect(() => decode(Buffer.of(0x80))).toThrow(/^(INVALID_ARGUMENT|MESSAGE_TOO_LARGE)/);
+  }
+  const inHello = Buffer.of(0x0a, 1, 0x08);
+  expect(() => methods.session.requestDeserialize(inHello)).toThrow('INVALID_ARGUMENT: malformed message');
+});
+
+it('MessagePack with references is no value and no token', () => {
+  const holdsItself = 'd6690000000191d67000000001';
+  expect(() => decodeValue(CODEC_TAGS.msgpack, Buffer.from(holdsItself, 'hex'))).toThrow('not codec 4');
+  const token = (head: string): string => Buffer.from(head + holdsItself, 'hex').toString('base64url');
+  expect(() => Session.from(token('930190'))).toThrow('not the token');
+  expect(() => positionsOf(token('9401a090'), '')).toThrow('not the token');
+});
+
+it('a value too deep to be shown is refused with the reason', () => {
+  const value = decodeValue(CODEC_TAGS.json, Buffer.from('['.repeat(100_000) + ']'.repeat(100_000)));
+  expect(() => toJson(value)).toThrow('INVALID_ARGUMENT: the value is too deeply nested');
+});

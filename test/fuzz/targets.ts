@@ -1,0 +1,18 @@
+/** Everything that reads bytes from outside, by the name that `--target` takes. */
+import { history } from './history.ts';
+import type { Targets } from './target.ts';
+import { rows, tokens, values } from './values.ts';
+import { resealedWal, wal } from './wal.ts';
+import { logEntries, messages, requests } from './wire.ts';
+
+export const TARGETS: Targets = {
+  requests,
+  messages,
+  entries: logEntries,
+  values,
+  rows,
+  tokens,
+  wal,
+  'wal-resealed': resealedWal,
+  history,
+};

@@ -1,0 +1,169 @@
+/** What comes over the wire: every message of every method, the checks that stand behind the codecs, and replicated entries. */
+import { fileURLToPath } from 'node:url';
+import { loadSync } from '@grpc/proto-loader';
+import fc from 'fast-check';
+import { RingkeepError } from '../../src/common/errors.ts';
+import { fromFailure } from '../../src/common/failure.ts';
+import { answerHello, makeHello } from '../../src/common/wire/handshake.ts';
+import type { Hello, Request } from '../../src/common/wire/messages.ts';
+import { failureCodec, hotCodecs, services } from '../../src/common/wire/schema.ts';
+import { decodeEntry, encodeEntry, UnknownEntryError } from '../../src/node/core/entry.ts';
+import { checkClient, checkRequest, handleOf, partitionFor } from '../../src/node/core/requests.ts';
+import { checkForwarded } from '../../src/router/forward.ts';
+import { entries } from '../support/entry-arbitraries.ts';
+import { failure, peerMessage, reply, request } from '../support/wire-arbitraries.ts';
+import { oneOf, type Target } from './target.ts';
+
+const { clientMessage, unaryRequest, serverMessage, peerBatch } = hotCodecs;
+const CLIENT = Buffer.alloc(16, 1);
+const HELLO = makeHello({ role: 'client', clientId: CLIENT });
+const NODE = {
+  clusterId: 'c',
+  role: 'node',
+  nodeId: 'n1',
+  boot: 1,
+  partitions: 48,
+  keyBytesMax: 4096,
+  valueBytesMax: 1024,
+} as const;
+
+const draw = <T>(arbitrary: fc.Arbitrary<T>, numRuns: number): T[] =>
+  fc.sample(arbitrary, { seed: 1, numRuns });
+/** In a long one most mutations would hit a value, which nobody reads. */
+const isShort = (bytes: Uint8Array): boolean => bytes.length < 2_000;
+
+function validRequests(): Request[] {
+  const key = (name: string): Buffer => Buffer.from(`{t}${name}`);
+  const head = {
+    ...{ id: 1, timeLeftMs: 5, keyspace: 's', key: key(''), clientId: CLIENT, sequence: 2, lowWater: 1 },
+    ...{ sessionTime: 1, attempt: 1, ack: 'ACK_ALL' as const, traceParent: '', idempotencyKey: key('once') },
+  };
+  const condition = { kind: 'CONDITION_VERSION', version: 3 } as const;
+  const writes = [
+    { key: key('a'), operation: 'put', put: { value: Buffer.from('12'), codec: 5, ttlMs: 9 }, condition },
+    { key: key('b'), operation: 'delete', delete: {}, condition },
+    { key: key('c'), operation: 'increment', increment: { delta: -(2n ** 63n), ttlMs: 9 } },
+  ] as const;
+  const drawn = draw(request, 60);
+  const range = { partition: 3, from: key('a'), to: key('z'), allKeyspaces: false };
+  return [
+    ...writes.map((write) => ({ ...head, ...write })),
+    {
+      ...head,
+      operation: 'batch',
+      batch: { items: [...writes, { key: key('d'), operation: 'check', check: {}, condition }] },
+    },
+    { ...head, operation: 'touch', touch: { ttlMs: 9 }, condition },
+    { ...head, operation: 'salt', salt: { copies: 2, counter: true, delta: 1 } },
+    { ...head, operation: 'get', get: drawn.find(({ get }) => get?.early.length)!.get! },
+    {
+      ...head,
+      operation: 'scan',
+      scan: { ...drawn.find(({ scan }) => scan)!.scan!, ...range, cursor: key('b') },
+    },
+    { ...head, operation: 'watch', watch: { ...drawn.find(({ watch }) => watch)!.watch!, ...range } },
+  ];
+}
+
+const sent = (hello: Hello | null, one: Request): Buffer =>
+  clientMessage.serialize({ hello, requests: [one], cancels: [7], credits: [{ id: 8, replies: 2 }] });
+
+/** Does what a router and a node do before a request meets any state. */
+function admit(hello: Hello | null, asked: readonly Request[]): void {
+  if (hello !== null) answerHello(hello, NODE);
+  for (const one of asked) {
+    const problem = checkRequest(one, NODE.valueBytesMax) ?? checkClient(one, one.clientId);
+    const unfit = checkForwarded(one, NODE.partitions);
+    if (unfit !== '') throw new RingkeepError('INVALID_ARGUMENT', unfit);
+    // A router passes on what only the node refuses.
+    sent(null, one);
+    if (problem !== null) throw problem;
+    partitionFor(one, NODE.partitions);
+    handleOf(1, one, 0, NODE.valueBytesMax);
+  }
+}
+
+export const requests = oneOf([
+  {
+    samples: () => validRequests().map((one, at) => sent(at === 0 ? HELLO : null, one)),
+    read(bytes) {
+      const message = clientMessage.deserialize(bytes);
+      admit(message.hello, message.requests);
+    },
+  },
+  {
+    samples: () => validRequests().map((one) => unaryRequest.serialize({ hello: HELLO, request: one })),
+    read(bytes) {
+      const message = unaryRequest.deserialize(bytes);
+      admit(message.hello, message.request ? [message.request] : []);
+    },
+  },
+]);
+
+const SCHEMA = loadSync(fileURLToPath(new URL('../../proto/ringkeep.proto', import.meta.url)));
+
+/** A message as the schema describes it. */
+interface Described {
+  readonly type: { readonly field: { name: string; type: string; typeName: string; label: string }[] };
+  serialize(message: object): Buffer;
+}
+
+/** Returns a message with something in every field. */
+function filled({ type }: Described): object {
+  const fields = type.field.map(({ name, type, typeName, label }) => {
+    const inner = SCHEMA[`ringkeep.v1.${typeName}`] as unknown as Described;
+    const value = type === 'TYPE_MESSAGE' ? filled(inner) : /STRING|BYTES/.test(type) ? 'text' : 1;
+    return [name, label === 'LABEL_REPEATED' ? [value] : value];
+  });
+  return Object.fromEntries(fields);
+}
+
+function everyMethod(): Target[] {
+  const side = (type: Described, read: Target['read']): Target => ({
+    samples: () => [type.serialize(filled(type))],
+    read,
+  });
+  return Object.values(services)
+    .flatMap((service) => Object.values(service))
+    .flatMap((method) => {
+      const [, service, name] = method.path.split('/');
+      const described = SCHEMA[service!] as unknown as Record<
+        string,
+        { requestType: Described; responseType: Described }
+      >;
+      const { requestType, responseType } = described[name!]!;
+      return [side(requestType, method.requestDeserialize), side(responseType, method.responseDeserialize)];
+    });
+}
+
+export const messages = oneOf([
+  {
+    samples: () =>
+      draw(reply, 30)
+        .map((one) =>
+          serverMessage.serialize({ welcome: null, replies: [one], goaway: false, failure: null }),
+        )
+        .filter(isShort),
+    // A router passes replies on.
+    read: (bytes) => serverMessage.serialize(serverMessage.deserialize(bytes)),
+  },
+  {
+    samples: () =>
+      draw(peerMessage, 50)
+        .map((one) => peerBatch.serialize({ welcome: null, failure: null, messages: [one] }))
+        .filter(isShort),
+    read: peerBatch.deserialize,
+  },
+  {
+    samples: () => draw(failure, 2).map(failureCodec.serialize),
+    read: (bytes) => fromFailure(failureCodec.deserialize(bytes)),
+  },
+  ...everyMethod(),
+]);
+
+/** What a follower is sent, and what the payloads of the WAL hold. */
+export const logEntries: Target = {
+  samples: () => draw(entries, 60).map((entry) => encodeEntry(entry)),
+  read: decodeEntry,
+  refusal: UnknownEntryError,
+};
