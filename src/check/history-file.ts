@@ -6,6 +6,7 @@
 import { ERROR_CODES, RingkeepError } from '../common/errors.ts';
 import type { HistoryCondition, HistoryEvent, HistoryOutput } from '../common/history.ts';
 import { type Fields, isFields, isTooDeep, JSON_DEPTH_MAX } from '../common/json-shape.ts';
+import { encodingOf } from '../common/saved-text.ts';
 
 /** More than the JSON of the largest value; a file without line ends is refused before it fills the memory. */
 const LINE_LENGTH_MAX = 64 * 1024 * 1024;
@@ -161,18 +162,15 @@ export function parseEvent(text: string, line: number): HistoryEvent | null {
   }
 }
 
-/** By the byte-order mark, or by the zero that UTF-16 has beside the first character, which is ASCII. */
-function encodingOf([first, second]: Uint8Array): string {
-  if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return 'UTF-16LE';
-  if ((first === 0xfe && second === 0xff) || (first === 0 && second)) return 'UTF-16BE';
-  return 'UTF-8';
-}
-
 /** Yields the text of bytes, piece by piece. `line` tells where the reader is, for an error. */
 async function* decoded(chunks: AsyncIterable<Uint8Array>, line: () => number): AsyncGenerator<string> {
   let decoder: InstanceType<typeof TextDecoder> | undefined;
   const decode = (bytes: Uint8Array, stream: boolean): string => {
-    decoder ??= new TextDecoder(encodingOf(bytes), { fatal: true });
+    if (decoder === undefined) {
+      const encoding = encodingOf(bytes) ?? 'utf-8';
+      if (encoding.startsWith('utf-32')) throw bad(1, 'it is UTF-32; save the file as UTF-8');
+      decoder = new TextDecoder(encoding, { fatal: true });
+    }
     try {
       return decoder.decode(bytes, { stream });
     } catch {
@@ -182,7 +180,7 @@ async function* decoded(chunks: AsyncIterable<Uint8Array>, line: () => number): 
   let held = Buffer.alloc(0);
   for await (const chunk of chunks) {
     held = Buffer.concat([held, chunk]);
-    if (held.length < 2) continue;
+    if (held.length < 4) continue;
     yield decode(held, true);
     held = Buffer.alloc(0);
   }

@@ -8,12 +8,12 @@ import type { Command } from 'commander';
 import { JsonText } from '../client/codec.ts';
 import type { Ack, BatchOperation, BatchReceipt } from '../client/index.ts';
 import { RingkeepError } from '../common/errors.ts';
+import { savedText } from '../common/saved-text.ts';
 import { toJson } from '../common/text.ts';
 import { type ClusterOptions, withClient, withCluster, withKeyspace } from './common-options.ts';
 import { compact, parseExact, sourceOf } from './json-source.ts';
 import { ackOption, ackOptions, durable, idempotencyOption } from './key-commands.ts';
 import { EXIT, note, print } from './output.ts';
-import { savedText } from './saved-text.ts';
 import { isJson } from './values.ts';
 
 interface BatchFlags extends ClusterOptions {

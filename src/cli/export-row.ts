@@ -11,6 +11,7 @@ import { CODEC_TAGS, decodeValue, encodeValue } from '../client/codec.ts';
 import type { ScanRow } from '../client/index.ts';
 import { crc32c } from '../common/crc32c.ts';
 import { RingkeepError } from '../common/errors.ts';
+import { type Fields, isCount } from '../common/json-shape.ts';
 import { CODEC_COUNTER, keyJson, textOf, toJson } from '../common/text.ts';
 import { parseExact, sourceOf } from './json-source.ts';
 import { isJson } from './values.ts';
@@ -21,9 +22,6 @@ const FORMAT = 2;
 
 /** What is stored under a key. */
 export type Row = Pick<ScanRow, 'key' | 'value' | 'codec' | 'expiresAt'>;
-
-/** A JSON object. */
-export type Fields = Readonly<Record<string, unknown>>;
 
 /** Returns a row's value as one line of JSON. What was stored as JSON is not re-formatted. */
 export function valueLine(row: Row): string {
@@ -93,10 +91,6 @@ function encoded(codec: number, value: unknown, source: string): Uint8Array {
       parseExact(source, (part) => bytesOf(part) ?? part),
     );
   return bytesOf(value) ?? bad('the bytes of the row are not {"$base64":"..."}');
-}
-
-function isCount(value: unknown): value is number {
-  return Number.isSafeInteger(value) && (value as number) >= 0;
 }
 
 /**

@@ -5,9 +5,9 @@
 import { InvalidArgumentError } from 'commander';
 import { CODEC_TAGS, type CodecName, encodeValue, isCodecName } from '../client/codec.ts';
 import { RingkeepError } from '../common/errors.ts';
+import { markedEncoding, savedText } from '../common/saved-text.ts';
 import { textOf } from '../common/text.ts';
 import { parseExact } from './json-source.ts';
-import { markedEncoding, savedText } from './saved-text.ts';
 
 /** Bytes with the tag of their codec, as they are stored. */
 export interface EncodedValue {

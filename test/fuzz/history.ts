@@ -5,7 +5,7 @@ import type { HistoryEvent } from '../../src/common/history.ts';
 import { createRandom } from '../../src/common/random.ts';
 import { toJson } from '../../src/common/text.ts';
 import { makeHistory, put, watched } from '../support/histories.ts';
-import type { Target } from './target.ts';
+import { chunksOf, type Target } from './target.ts';
 
 const RECIPE = {
   ...{ operations: 5, clients: 2, values: 3, conditions: 0.3, unknown: 0.2, notApplied: 0.1 },
@@ -19,10 +19,6 @@ const RARE = [
   { ...put('b', undefined, [4, 5], { version: 2 }), op: 'touch', ttlMs: 1 },
   put('c', Buffer.of(255), [4, 6], { result: 'unknown', code: 'DEADLINE_EXCEEDED' }),
 ];
-
-async function* chunksOf(bytes: Buffer): AsyncGenerator<Buffer> {
-  for (let at = 0, size = 1; at < bytes.length; at += size, size *= 4) yield bytes.subarray(at, at + size);
-}
 
 export const history: Target = {
   samples() {

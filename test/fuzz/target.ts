@@ -23,3 +23,8 @@ export function oneOf(targets: readonly Omit<Target, 'refusal'>[]): Target {
     read: (bytes) => targets[(bytes[0] ?? 0) % targets.length]!.read(bytes.subarray(1)),
   };
 }
+
+/** Yields bytes as a stream would, in pieces that grow. */
+export async function* chunksOf(bytes: Buffer): AsyncGenerator<Buffer> {
+  for (let at = 0, size = 1; at < bytes.length; at += size, size *= 4) yield bytes.subarray(at, at + size);
+}

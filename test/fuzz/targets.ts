@@ -1,5 +1,6 @@
 /** Everything that reads bytes from outside, by the name that `--target` takes. */
 import { history } from './history.ts';
+import { imports } from './imports.ts';
 import type { Targets } from './target.ts';
 import { rows, tokens, values } from './values.ts';
 import { resealedWal, wal } from './wal.ts';
@@ -15,4 +16,5 @@ export const TARGETS: Targets = {
   wal,
   'wal-resealed': resealedWal,
   history,
+  imports,
 };

@@ -6,7 +6,7 @@ import { pipeline, Readable } from 'node:stream';
 import { createGunzip } from 'node:zlib';
 import iconv from 'iconv-lite';
 import { RingkeepError } from '../../common/errors.ts';
-import { encodingOf } from '../saved-text.ts';
+import { encodingOf } from '../../common/saved-text.ts';
 
 /** Bytes as they come. */
 export type Chunks = AsyncIterable<Uint8Array>;

@@ -8,7 +8,8 @@
 import { CODEC_TAGS, encodeValue } from '../../client/codec.ts';
 import { encodeKey } from '../../client/options.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { type Fields, MARK, markedRow, oldRow, type Row } from '../export-row.ts';
+import { type Fields, isFields } from '../../common/json-shape.ts';
+import { MARK, markedRow, oldRow, type Row } from '../export-row.ts';
 import { parseExact, sourceOf } from '../json-source.ts';
 import { listed } from './table.ts';
 
@@ -54,16 +55,13 @@ function keyOf(record: Fields, field: string, text: string): string {
  * @throws RingkeepError INVALID_ARGUMENT that says what is wrong with the line
  */
 export function parseRecord(text: string, options: RecordOptions): Row {
-  let record: unknown;
+  let fields: unknown;
   try {
-    record = JSON.parse(text);
+    fields = JSON.parse(text);
   } catch {
     throw bad('the line is not JSON');
   }
-  if (record === null || typeof record !== 'object' || Array.isArray(record)) {
-    throw bad('the line is not a JSON object');
-  }
-  const fields = record as Fields;
+  if (!isFields(fields)) throw bad('the line is not a JSON object');
   const codec = CODEC_TAGS[options.codec];
   if (MARK in fields && mayRestore(options)) return markedRow(fields, text);
   if (options.oldExport) return oldRow(fields, text, codec);

@@ -1,0 +1,52 @@
+/** Files as `import` reads them, and values as `put -` does. */
+import { readFileSync } from 'node:fs';
+import { gzipSync } from 'node:zlib';
+import { shown } from '../../src/cli/export-row.ts';
+import { beginReading, type ReadingOptions } from '../../src/cli/import/formats.ts';
+import { encodeInput } from '../../src/cli/values.ts';
+import { RingkeepError } from '../../src/common/errors.ts';
+import { chunksOf, oneOf, type Target } from './target.ts';
+
+const RECORD = '{"id":1,"n":[1.10,-1234567890123456789,1e2],"t":"\\"é\\\\"}';
+const TEXTS = [
+  `${RECORD}\r\n\n{"id":"b"}`,
+  `[\n  ${RECORD},\n  { "id": "b" }\n]\n`,
+  'Title\n\nid;name;n\r\n1;"Zoë ""Z""\n;";1,5\r\n;;\r\n2;5" disk;\r\n',
+  '"a", ID\r"x, y", 1\r',
+];
+
+function golden(format: number): string {
+  return readFileSync(new URL(`../golden/exports/format-${format}.jsonl`, import.meta.url), 'utf8');
+}
+
+function files(texts: readonly string[], options: ReadingOptions): Target {
+  return {
+    samples: () => [
+      ...texts.map((text) => Buffer.from(text)),
+      gzipSync(texts[0]!),
+      Buffer.from(`\ufeff${texts.at(-1)}`, 'utf16le'),
+    ],
+    async read(bytes) {
+      const { lines, rowOf } = await beginReading(chunksOf(bytes), options);
+      const refusals: RingkeepError[] = [];
+      for await (const line of lines) {
+        try {
+          const row = rowOf(line);
+          if (row !== null) JSON.parse(shown(row).source);
+        } catch (error) {
+          // An import gives up at that many as well.
+          if (!(error instanceof RingkeepError) || refusals.push(error) > 100) throw error;
+        }
+      }
+      if (refusals.length > 0) throw refusals[0];
+    },
+  };
+}
+
+export const imports = oneOf([
+  files(TEXTS, { key: 'id', codec: 'json' }),
+  files(TEXTS, { key: 'id', codec: 'msgpack', encoding: 'windows-1252' }),
+  files([golden(1)], { codec: 'json', oldExport: true }),
+  files([golden(2), golden(2).replaceAll(/,"crc":\d+/g, '')], { codec: 'json' }),
+  { samples: () => [Buffer.from(RECORD)], read: (bytes) => encodeInput(bytes, 'msgpack') },
+]);
