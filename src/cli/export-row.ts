@@ -1,10 +1,10 @@
 /**
  * A row of `export --with-keys`, written and read. Format 1 has the first three fields only.
  *
- *   {"key":K,"value":V,"version":7,"$ringkeep":{"format":2,"codec":4,"expiresAt":MS,"bytes":"BASE64","crc":N}}
+ *   {"key":K,"value":V,"version":7,"$ringkeep":{"format":2,"codec":4,"expiresAt":MS,"bytes":"BASE64","crc":N,"rows":N}}
  *
  * `codec` is the tag of client/codec.ts. `bytes` is the stored value, where V does not give it to the bit; for msgpack always, which can
- * write a value in several ways.
+ * write a value in several ways. The last row has `rows`, the number of all: a line of its own would break scripts that read rows.
  * INVARIANT: every stored row can be written, also one that its codec cannot decode, and is read back as the same bytes.
  */
 import { CODEC_TAGS, decodeValue, encodeValue } from '../client/codec.ts';
@@ -21,7 +21,10 @@ export const MARK = '$ringkeep';
 const FORMAT = 2;
 
 /** What is stored under a key. */
-export type Row = Pick<ScanRow, 'key' | 'value' | 'codec' | 'expiresAt'>;
+export interface Row extends Pick<ScanRow, 'key' | 'value' | 'codec' | 'expiresAt'> {
+  /** Of the last row of an export: how many it has. */
+  readonly rows?: number;
+}
 
 /** Returns a row's value as one line of JSON. What was stored as JSON is not re-formatted. */
 export function valueLine(row: Row): string {
@@ -60,6 +63,7 @@ export function rowLine(row: Row & { readonly version: number }): string {
     expiresAt: row.expiresAt || undefined,
     bytes: isExact ? undefined : Buffer.from(row.value).toString('base64'),
     crc: crcOf(row, isExact ? '' : source),
+    rows: row.rows,
   });
   return `{"key":${keyJson(row.key)},"value":${source},"version":${row.version},"${MARK}":${mark}}`;
 }
@@ -98,7 +102,7 @@ function encoded(codec: number, value: unknown, source: string): Uint8Array {
  * @throws RingkeepError INVALID_ARGUMENT
  */
 export function markedRow(fields: Fields, line: string): Row {
-  const { format, codec, expiresAt = 0, bytes, crc, ...others } = (fields[MARK] ?? {}) as Fields;
+  const { format, codec, expiresAt = 0, bytes, crc, rows, ...others } = (fields[MARK] ?? {}) as Fields;
   if (isCount(format) && format > FORMAT) bad(`the row has format ${format}, which needs a later Ringkeep`);
   if (format !== FORMAT || !isCount(codec) || !isCount(expiresAt) || Object.keys(others).length > 0)
     bad(`field "${MARK}" is not as export writes it`);
@@ -111,7 +115,7 @@ export function markedRow(fields: Fields, line: string): Row {
   const row = { key, value, codec, expiresAt };
   if (crc !== undefined && crc !== crcOf(row, bytes === undefined ? '' : source))
     bad('the row fails its checksum; if you have edited it, remove "crc", and for a new value "bytes" too');
-  return row;
+  return isCount(rows) ? { ...row, rows } : row;
 }
 
 /**

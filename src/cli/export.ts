@@ -7,9 +7,9 @@ import { createWriteStream } from 'node:fs';
 import { rename, rm, stat } from 'node:fs/promises';
 import { finished } from 'node:stream/promises';
 import type { Command } from 'commander';
-import type { RingkeepClient } from '../client/index.ts';
+import type { RingkeepClient, ScanRow } from '../client/index.ts';
 import { type ClusterOptions, withClient, withCluster, withKeyspace } from './common-options.ts';
-import { rowLine, valueLine } from './export-row.ts';
+import { type Row, rowLine, valueLine } from './export-row.ts';
 import { EXIT, note, write } from './output.ts';
 
 interface ExportFlags extends ClusterOptions {
@@ -26,12 +26,19 @@ export async function* exportLines(
   flags: Pick<ExportFlags, 'keyspace' | 'withKeys'>,
 ): AsyncGenerator<string> {
   const partitions = await client.partitions();
+  const lineOf = (row: ScanRow & Row): string => `${flags.withKeys ? rowLine(row) : valueLine(row)}\n`;
+  let rows = 0;
+  // Which row is the last one is known only later.
+  let held: ScanRow[] = [];
   for (let partition = 0; partition < partitions; partition++) {
     for await (const page of client.pages({ partition, keyspace: flags.keyspace })) {
-      if (page.rows.length === 0) continue;
-      yield page.rows.map((row) => `${flags.withKeys ? rowLine(row) : valueLine(row)}\n`).join('');
+      rows += page.rows.length;
+      const ready = [...held, ...page.rows];
+      held = flags.withKeys ? ready.splice(-1) : [];
+      if (ready.length > 0) yield ready.map(lineOf).join('');
     }
   }
+  for (const last of held) yield lineOf({ ...last, rows });
 }
 
 async function isSpecial(path: string): Promise<boolean> {

@@ -73,7 +73,7 @@ it.each([
     const rk = 'rk() { "$0" bin/ringkeep.js "$@" --keyspace all; }';
     const args = ['-c', `${rk}; ${script}`, process.execPath, from.url, to.url, join(folder, 'export')];
     const { status, stderr } = await runProgram('bash', args, { cwd: ROOT });
-    expect(status, stderr).toBe(0);
+    expect([status, stderr.replace(/^exported .*\n/, '')]).toEqual([0, '']);
     // A time to live is counted from when its write arrives.
     const near = (time: number) =>
       expect.toSatisfy((other: number) => Math.abs(other - time) <= Date.now() - began);

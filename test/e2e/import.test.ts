@@ -104,3 +104,14 @@ it('a batch stores the numbers of its file, also from UTF-16', async () => {
     '{"id":1234567890123456789,"n":[1.10,"a b"]}\n1234567890123456789\n',
   );
 });
+
+it('says when rows of an export are missing, and stops at another table', async () => {
+  await cluster.connect().putMany(['a', 'b', 'c'].map((key) => [key, 1]));
+  const rows = (await cluster.run(['export', '--with-keys'])).stdout.split('\n');
+  expect((await cluster.run(['import', '-'], rows[0])).stderr).toContain('cut off');
+  expect((await cluster.run(['import', '-'], rows[2])).stderr).toContain('1 of the 3 rows');
+  expect(await cluster.run(['import', '-', '--key', 'id'], 'id,n\n1,x\nn,id\ny,2\n')).toMatchObject({
+    status: 1,
+  });
+  expect(await cluster.connect().getMany(['1', 'y'])).toEqual([{ id: '1', n: 'x' }, undefined]);
+});

@@ -6,7 +6,7 @@ import { RingkeepError } from '../../common/errors.ts';
 
 /** Is shown each byte of an input once, in order. */
 export interface Boundary {
-  /** The byte that ends a line. */
+  /** The byte that lines are counted by. */
   readonly newline: number;
   /** Returns where, from `from` on, the byte is that ends the open record and is no part of it; -1: not in this chunk. */
   find(chunk: Uint8Array, from: number): number;
@@ -33,18 +33,27 @@ function byteByByte(isEnd: (byte: number) => boolean): Boundary['find'] {
   };
 }
 
-/** A record is a line, or several where a cell in quotes has line ends. `delimiter`: a character, perhaps with a space behind it. */
-export function rowEnds(newline: number, delimiter: string): Boundary {
+/** How a table is written. */
+export interface Dialect {
+  /** A character, perhaps with a space behind it. */
+  readonly delimiter: string;
+  /** False: a quote is a character like any other. */
+  readonly quotes: boolean | undefined;
+}
+
+/** A record is a line, or several where a cell in quotes has line ends. Between CR and LF there is an empty one. */
+export function rowEnds(newline: number, { delimiter, quotes = true }: Dialect): Boundary {
   const leading = Buffer.from(`\ufeff${delimiter.slice(1)}`);
   let isQuoted = false;
   // At the start of a cell, and behind a closing quote, which a second one undoes.
   let mayOpen = true;
   const find = byteByByte((byte) => {
     if (isQuoted) isQuoted = byte !== QUOTE;
-    else if (mayOpen && byte === QUOTE) isQuoted = true;
+    else if (quotes && mayOpen && byte === QUOTE) isQuoted = true;
     else {
-      mayOpen = byte === code(delimiter) || byte === newline || (mayOpen && leading.includes(byte));
-      return byte === newline;
+      const isEnd = byte === LF || byte === CR;
+      mayOpen = isEnd || byte === code(delimiter) || (mayOpen && leading.includes(byte));
+      return isEnd;
     }
     return false;
   });
@@ -57,7 +66,7 @@ export function elementEnds(newline: number): Boundary {
   let depth = 0;
   const find = byteByByte((byte) => {
     if (isQuoted) {
-      // No string goes over a line end: a lost quote costs its own element only.
+      // No string goes over a line end: in indented JSON a lost quote costs its own element only.
       isQuoted = byte !== newline && (isEscaped || byte !== QUOTE);
       isEscaped = !isEscaped && byte === BACKSLASH;
       return false;
@@ -75,7 +84,7 @@ export function elementEnds(newline: number): Boundary {
     if (isInList)
       throw new RingkeepError(
         'INVALID_ARGUMENT',
-        'the JSON array does not end: it is cut off, or a bracket is missing',
+        'the JSON array does not end: it is cut off, or a bracket or a quote is missing',
       );
   };
   return { newline, find, finish };

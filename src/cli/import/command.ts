@@ -1,5 +1,5 @@
 /** The command `import`: its options, and where a run begins. */
-import { existsSync, realpathSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { Ack, RingkeepClient } from '../../client/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
@@ -20,11 +20,11 @@ import { isEncoding } from './decoding.ts';
 import { dryRun } from './dry-run.ts';
 import { FORMATS, type ReadingOptions } from './formats.ts';
 import type { ImporterOptions } from './importer.ts';
-import { firstLines, type Input, openInput, skipTo } from './input.ts';
-import { ImportRun, type RunFlags, type Start, warn } from './run.ts';
+import { firstLines, type Input, isInput, openInput, skipTo } from './input.ts';
+import { ImportRun, type RunFlags, type Start, warner } from './run.ts';
 import { listed } from './table.ts';
 
-interface ImportFlags extends ClusterOptions, ReadingOptions, RunFlags {
+interface ImportFlags extends ClusterOptions, Omit<ReadingOptions, 'warn'>, RunFlags {
   readonly keyspace: string;
   readonly ack?: Ack;
   readonly dryRun?: boolean;
@@ -75,10 +75,10 @@ async function openExport(file: string, flags: ImportFlags, command: Command): P
 }
 
 async function checkpointOf(input: Input, flags: ImportFlags): Promise<Checkpoint | null> {
-  const { resume, keyspace, key = '', codec, format, delimiter, oldExport } = flags;
+  const { resume, keyspace, key = '', codec, format, delimiter, quotes, headerLine, oldExport } = flags;
   if (resume === false || (resume === true && input.size === null)) return null;
   const cluster = (await clusterStatus(flags)).topology?.clusterId ?? '';
-  const reading = [format, delimiter, oldExport && 'old'].join('');
+  const reading = [format, delimiter, quotes, headerLine, oldExport && 'old'].join('');
   return new Checkpoint(resume === true ? `${input.name}.ringkeep-import` : resume, {
     cluster,
     keyspace,
@@ -107,19 +107,14 @@ async function startOf(input: Input, flags: ImportFlags): Promise<Start> {
 }
 
 async function runImport(file: string, flags: ImportFlags, command: Command): Promise<number> {
-  const { key, oldExport, rejected, json } = flags;
+  const { key, oldExport, rejected, json, warn } = flags;
   const input = await (key === undefined && !oldExport
     ? openExport(file, flags, command)
     : openInput(file, flags));
-  if (
-    input.size !== null &&
-    rejected !== undefined &&
-    existsSync(rejected) &&
-    realpathSync(rejected) === realpathSync(file)
-  )
+  if (rejected !== undefined && isInput(file, rejected))
     command.error('error: --rejected would write over the input; name another file');
   const headerAt = input.header?.line.number ?? 1;
-  if (headerAt > 1) warn(`line ${headerAt} is the header; what stands above it is left out`, json);
+  if (headerAt > 1) warn(`line ${headerAt} is the header; what stands above it is left out`);
   if (flags.dryRun) return dryRun(input, json);
   const start = await startOf(input, flags);
   return withClient(flags, (client) => new ImportRun(writerTo(client, flags), start, flags).run());
@@ -150,6 +145,9 @@ export function addImportCommand(program: Command, done: (status: number) => voi
     )
     .addOption(new Option('--format <format>', 'instead of what the content shows').choices(FORMATS))
     .option('--delimiter <char>', 'between the cells of a table (default: , ; | or tab)', parseDelimiter)
+    .option('--header-line <n>', 'where the header of a table is', count(1, 2 ** 31))
+    .option('--quotes', 'cells of a table may stand in quotes, also over lines that look like rows')
+    .option('--no-quotes', 'quotes in a table are text, as in the TSV of databases')
     .option(
       '--encoding <name>',
       'code page of a file that is not Unicode, such as windows-1252',
@@ -169,5 +167,7 @@ export function addImportCommand(program: Command, done: (status: number) => voi
     )
     .option('--no-resume', 'start from the beginning and remember nothing')
     .addHelpText('after', HELP)
-    .action(async (file: string, flags: ImportFlags) => done(await runImport(file, flags, command)));
+    .action(async (file: string, flags: ImportFlags) =>
+      done(await runImport(file, { ...flags, warn: warner(flags.json) }, command)),
+    );
 }

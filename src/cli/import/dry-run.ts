@@ -6,6 +6,7 @@ import { CODEC_COUNTER, keyJson } from '../../common/text.ts';
 import { type Row, shown } from '../export-row.ts';
 import { EXIT, note, print, printJson } from '../output.ts';
 import type { Input } from './input.ts';
+import { OtherTable } from './table.ts';
 
 const RECORDS = 10;
 const CODECS = Object.entries({ ...CODEC_TAGS, counter: CODEC_COUNTER });
@@ -29,7 +30,7 @@ export async function dryRun(input: Input, json: boolean): Promise<number> {
       good++;
       await print(rowText(line.number, row, json));
     } catch (error) {
-      if (!(error instanceof RingkeepError)) throw error;
+      if (!(error instanceof RingkeepError) || error instanceof OtherTable) throw error;
       bad++;
       if (json) await printJson({ line: line.number, code: error.code, message: describe(error) });
       else note(`line ${line.number}: ${error.code} ${describe(error)}`);

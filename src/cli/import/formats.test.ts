@@ -76,6 +76,9 @@ describe('a file as people save it', () => {
     ['[{"id":1},{"id":2}', /array does not end/],
     ['PK\x03\x04', /xlsx/],
     ['Title\nno;name\n1;a\n', /no column "id"; line 2 has "no", "name"/],
+    ['Sorted by,id\n\nid,name\n1,a\n2,a\n', /line 1 .* or line 3 .*--header-line/],
+    ['Sorted by:,id,\nDate:,today,\nid,name,note\n1,a,\n2,a,\n', /line 1 .* or line 3/],
+    ['mail,by\na,sms\nb,id\nc,sms\n', /line 3 .* or line 1 .*--key/],
     ['id,a,a\n1,2,3\n', /column "a" twice/],
   ])('is refused with the cause if it cannot be read (%#)', async (input, cause) => {
     await expect(read(input)).rejects.toThrow(cause);
@@ -90,9 +93,9 @@ describe('a table', () => {
     await fc.assert(
       fc.asyncProperty(rows, fc.constantFrom(',', ';', '\t'), async (cells, delimiter) => {
         const lines = [['a', 'id', 'b'], ...cells.map(([a, b], id) => [quoted(a), id, quoted(b)])];
-        expect(await read(lines.map((line) => `${line.join(delimiter)}\r\n`).join(''))).toEqual(
-          cells.map(([a, b], id) => `${id}=${JSON.stringify({ a, id: `${id}`, b })}`),
-        );
+        expect(
+          await read(lines.map((line) => `${line.join(delimiter)}\r\n`).join(''), { quotes: true }),
+        ).toEqual(cells.map(([a, b], id) => `${id}=${JSON.stringify({ a, id: `${id}`, b })}`));
       }),
       { seed: 26, numRuns: 300 },
     );
@@ -103,6 +106,24 @@ describe('a table', () => {
     expect(await read('a, id, b\n, 1,"x, y"\n')).toEqual(['1={"a":"","id":"1","b":"x, y"}']);
     expect(await read('id\na b\n')).toEqual(['a b={"id":"a b"}']);
     expect(await read('id:a\n1:2\n', { delimiter: ':' })).toEqual(['1={"id":"1","a":"2"}']);
+  });
+
+  it.each<[string, Partial<ReadingOptions>, unknown[]]>([
+    ['id,a\n1,x\n2,x|id|y|z\n', {}, ['1={"id":"1","a":"x"}', '2={"id":"2","a":"x|id|y|z"}']],
+    ['id,a\n1,id\n2,5\x1a', {}, ['1={"id":"1","a":"id"}', '2={"id":"2","a":"5"}']],
+    ['By,id\n\nid,a\n1,x\n', { headerLine: 3 }, ['1={"id":"1","a":"x"}']],
+    ['Title\nid,"a\nb"\r1,x\r\n', {}, ['1={"id":"1","a\\nb":"x"}']],
+    ['id\ta\n1\t"x\n2\t5"\n', {}, [told(/--no-quotes/)]],
+    ['id\ta\n1\t"x\n2\t5"\n', { quotes: false }, ['1={"id":"1","a":"\\"x"}', '2={"id":"2","a":"5\\""}']],
+    ['id,a\nID,A\na,id\n', {}, [told(/second header/)]],
+  ])('is not misread: %j %j', async (text, options, records) => {
+    expect(await read(text, options)).toEqual(records);
+  });
+
+  it('warns of padded keys, and of UTF-8 in a code page', async () => {
+    const warnings: string[] = [];
+    await read('a,id\nZoë, 1\n', { encoding: 'windows-1252', warn: (text) => warnings.push(text) });
+    expect(warnings).toEqual([told(/UTF-8/), told(/space/)]);
   });
 
   it('leaves out rows that do not match the header, by the line where they begin', async () => {
@@ -126,7 +147,7 @@ describe('JSON', () => {
     ]);
   });
 
-  it.each(['[1]', '[{"id":9}]', '{', 'a, b', '["x","id","y"]'])(
+  it.each(['[1]', '[{"id":9}]', '{', 'a, b', 'id', '-- select a, id, b', '["x","id","y"]'])(
     'stays JSON Lines behind the bad line %s',
     async (first) => {
       expect(await read(`${first}\n{"id":1}\n`)).toEqual([told(/^1: /), '1={"id":1}']);

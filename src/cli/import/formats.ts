@@ -10,18 +10,20 @@ import { compact } from '../json-source.ts';
 import { isJson } from '../values.ts';
 import { type Boundary, CR, elementEnds, LF, lineEnds, rowEnds } from './boundaries.ts';
 import { type Chunks, decoded, notUtf8, peek } from './decoding.ts';
+import { columnOf, findHeader, type TableOptions } from './header.ts';
 import { type Line, LineSplitter } from './line-splitter.ts';
 import { mayRestore, parseRecord, type RecordOptions } from './records.ts';
-import { columnOf, findHeader, type Header, listed, rowReader } from './table.ts';
+import { type Header, listed, rowReader } from './table.ts';
 
 /** Formats by the names that `--format` takes. */
 export const FORMATS = ['jsonl', 'json', 'csv', 'tsv'] as const;
 
 /** What a person has said of an input. */
-export interface ReadingOptions extends RecordOptions {
+export interface ReadingOptions extends RecordOptions, TableOptions {
   readonly format?: (typeof FORMATS)[number];
-  readonly delimiter?: string;
   readonly encoding?: string;
+  /** Is told what may be a mistake, perhaps more than once. */
+  readonly warn?: (message: string) => void;
 }
 
 /** An input whose format is known. */
@@ -45,7 +47,10 @@ interface Format {
 
 const HEAD_BYTES = 256 * 1024;
 /** Enough to know the format, so that a pipe that brings a record now and then is not waited for. */
-const JSON_LINE = /^\ufeff?\{ ?"[^\n]*\n/m;
+const JSON_LINE = /^\ufeff?[ \t]*\{[ \t]*"[^"\n][^\n]*\n/m;
+const TWO_JSON_LINES = /^\{.*\}\r?\n\{/m;
+/** UTF-8 of accents, quotes and Cyrillic, read in a Windows code page. */
+const GARBLED = /[ÃĂ][¤¶¼ŸĽź©¨«§±³]|â€|Р[°µѕё]/;
 const ARRAY = /^\s*\[\s*([{\]]|$)|^\s*[{[][ \t]*[\r\n][\r\n \t]*["\d[]/;
 const ARRAY_THEN_LINES = /^\s*\[[^\n]*\]\r?\n\s*\{/;
 
@@ -67,34 +72,38 @@ function jsonArray(newline: number, options: RecordOptions): Format {
   };
 }
 
-function table(newline: number, header: Header, { key: wanted, codec }: RecordOptions): Format {
+function table(newline: number, header: Header, { key: wanted, codec, warn }: ReadingOptions): Format {
   const jsonOf = rowReader(header);
-  const key = wanted === undefined ? undefined : columnOf(header, wanted);
+  const key = columnOf(header, wanted);
   if (wanted !== undefined && key === undefined) {
     const text = `there is no column "${wanted}"; line ${header.line.number} has ${listed(header.names)}`;
     throw new RingkeepError('INVALID_ARGUMENT', text);
   }
   return {
     header,
-    boundary: rowEnds(newline, header.delimiter),
-    isRecord: ({ end }) => end > header.line.end,
+    boundary: rowEnds(newline, header),
+    isRecord: ({ end, bytes }) => end > header.line.end && bytes?.length !== 0,
     rowOf: (text) => {
       const json = jsonOf(text);
-      return json === null ? null : parseRecord(json, { key, codec });
+      const row = json === null ? null : parseRecord(json, { key, codec });
+      if (row?.key[0] === 0x20 || row?.key.at(-1) === 0x20)
+        warn?.('some keys begin or end with a space, and are stored with it');
+      return row;
     },
   };
 }
 
 function formatOf(head: Buffer, options: ReadingOptions): Format {
-  const { key, delimiter = options.format === 'tsv' ? '\t' : undefined } = options;
-  const format = options.format ?? (delimiter === undefined ? null : 'csv');
+  const format = options.format ?? ((options.delimiter ?? options.headerLine) === undefined ? null : 'csv');
   const text = head.toString();
   const newline = /^[^\r\n]*\r+[^\r\n]/.test(text) && !JSON_LINE.test(text) ? CR : LF;
-  if (format === 'json' || (format === null && ARRAY.test(text) && !ARRAY_THEN_LINES.test(text)))
-    return jsonArray(newline, options);
-  const header = format === 'jsonl' ? undefined : findHeader(head, newline, key, delimiter);
+  const isArray = ARRAY.test(text) && !ARRAY_THEN_LINES.test(text) && !TWO_JSON_LINES.test(text);
+  if (format === null ? isArray : format === 'json') return jsonArray(newline, options);
+  const isLines = /^\s*\{\s*"/.test(text) || isJson(/^\{.+\}$/m.exec(text)?.[0] ?? '');
+  if (format === null ? isLines : format === 'jsonl') return jsonLines(newline, options);
+  const header = findHeader(head, newline, format === 'tsv' ? { delimiter: '\t', ...options } : options);
   if (header === undefined) return jsonLines(newline, options);
-  const hasKey = key !== undefined && columnOf(header, key) !== undefined;
+  const hasKey = columnOf(header, options.key) !== undefined;
   const isTable = format !== null || hasKey || (header.names.length > 1 && !/^\ufeff?[ \t]*[{[]/m.test(text));
   return isTable ? table(newline, header, options) : jsonLines(newline, options);
 }
@@ -125,8 +134,11 @@ export async function beginReading(input: Chunks, options: ReadingOptions): Prom
       throw new RingkeepError('VALUE_TOO_LARGE', 'the line is too long, also for the file of rejected lines');
     const line = textOf(bytes);
     if (line === null) throw notUtf8(bytes);
+    if (isConverted && options.encoding !== undefined && GARBLED.test(line))
+      options.warn?.('some lines look like UTF-8, which --encoding garbles');
     // DOS programs end a file with Ctrl-Z.
-    return ['', '\x1a'].includes(line.trim()) ? null : format.rowOf(line);
+    const content = line.endsWith('\x1a') ? line.slice(0, -1) : line;
+    return content.trim() === '' ? null : format.rowOf(content);
   };
   return { header: format.header, isConverted, lines: linesOf(all, format, bytesMax), rowOf };
 }

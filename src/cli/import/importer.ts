@@ -11,6 +11,7 @@ import { TTL_MS_MAX } from '../../common/limits.ts';
 import type { Row } from '../export-row.ts';
 import { type BadLine, type Done, DonePrefix } from './checkpoint.ts';
 import type { Line, Position } from './line-splitter.ts';
+import { OtherTable } from './table.ts';
 
 export interface ImporterOptions {
   /** Returns what is stored of a line, null for a blank one; throws RingkeepError. */
@@ -168,7 +169,7 @@ export class Importer {
   }
 
   #refuse(line: Line, error: unknown, done: (bad: BadLine) => void): void {
-    if (!(error instanceof RingkeepError) || !LINE_CODES.has(error.code)) {
+    if (!(error instanceof RingkeepError) || error instanceof OtherTable || !LINE_CODES.has(error.code)) {
       this.#fail(error);
       return;
     }

@@ -2,7 +2,7 @@
  * The input of an import: a file, a pipe or stdin, from its beginning or from where an earlier run has come to.
  * INVARIANT: lines are skipped only if the text before them has the checksum that the earlier run took of it.
  */
-import { createReadStream, openSync, statSync } from 'node:fs';
+import { createReadStream, fstatSync, openSync, statSync } from 'node:fs';
 import { Socket } from 'node:net';
 import type { Readable } from 'node:stream';
 import { RingkeepError } from '../../common/errors.ts';
@@ -34,6 +34,13 @@ function openStream(path: string): { readonly stream: Readable; readonly size: n
     return { stream: new Socket({ fd, writable: false }), size: null };
   const size = about.isFile() && !/^\/(dev|proc\/\w+)\/fd\//.test(path) ? about.size : null;
   return { stream: createReadStream(path, { fd, highWaterMark: CHUNK_BYTES }), size };
+}
+
+/** Whether `other` names the file that is read as `path`. */
+export function isInput(path: string, other: string): boolean {
+  const read = STDIN.includes(path) ? fstatSync(0) : statSync(path);
+  const named = statSync(other, { throwIfNoEntry: false });
+  return read.isFile() && read.dev === named?.dev && read.ino === named.ino;
 }
 
 /** Opens a path, or stdin for `-`. Rejects with the system's error, such as ENOENT, or with RingkeepError INVALID_ARGUMENT. */

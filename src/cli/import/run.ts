@@ -17,6 +17,9 @@ export interface RunFlags {
   /** A path, true for the default one, or false for none. */
   readonly resume: string | boolean;
   readonly rejected?: string;
+  readonly key?: string | undefined;
+  readonly oldExport?: boolean;
+  readonly warn: (message: string) => void;
 }
 
 /** Where a run begins. `done`: what earlier runs have done, up to where the input goes on. */
@@ -42,9 +45,13 @@ interface Summary extends ImportCounts {
   readonly rejected?: string;
 }
 
-/** Tells what a person should know and what stops nothing. */
-export function warn(message: string, json: boolean): void {
-  note(json ? JSON.stringify({ event: 'warning', message }) : message);
+/** Returns what tells a person, once each, what they should know and what stops nothing. */
+export function warner(json: boolean): (message: string) => void {
+  const told = new Set<string>();
+  return (message) => {
+    if (!told.has(message)) note(json ? JSON.stringify({ event: 'warning', message }) : message);
+    told.add(message);
+  };
 }
 
 function summaryText(
@@ -69,6 +76,8 @@ export class ImportRun {
   readonly #startedAt = performance.now();
   #checkpoint: Checkpoint | null;
   #rejected: Rejected | null;
+  /** Rows of the export, once its last one has told them. */
+  #exported: number | undefined;
 
   constructor(put: ImporterOptions['put'], start: Start, flags: RunFlags) {
     const { input, done, checkpoint } = start;
@@ -78,7 +87,11 @@ export class ImportRun {
     this.#checkpoint = checkpoint;
     this.#rejected = new Rejected(input, flags.rejected, done.bad > 0);
     this.#importer = new Importer({
-      rowOf: input.rowOf,
+      rowOf: (line) => {
+        const row = input.rowOf(line);
+        if (row?.rows !== undefined) this.#exported = (this.#exported ?? 0) + row.rows;
+        return row;
+      },
       concurrency: flags.concurrency,
       errorsMax: flags.maxErrors,
       done,
@@ -116,7 +129,21 @@ export class ImportRun {
     }
     if (failure !== null) throw failure;
     if (!complete) return EXIT.INTERRUPTED;
+    if (this.#flags.key === undefined && !this.#flags.oldExport) this.#checkWhole();
     return this.#importer.counts.bad > 0 ? EXIT.FAILED : EXIT.OK;
+  }
+
+  /** Only warns: a part of an export may be what was wanted. */
+  #checkWhole(): void {
+    const { imported, expired = 0, bad } = this.#importer.counts;
+    const { input, done } = this.#start;
+    const met = imported + expired + bad;
+    if (this.#exported === undefined)
+      this.#flags.warn(
+        `${input.name} lacks the last row of its export: it is empty, cut off, or a part of one`,
+      );
+    else if (done.end === 0 && met < this.#exported)
+      this.#flags.warn(`${input.name} has ${met} of the ${this.#exported} rows that were exported`);
   }
 
   /** Writes the checkpoint, or removes it. Returns the error if that fails for one that was asked for by name. */
@@ -129,7 +156,7 @@ export class ImportRun {
       this.#checkpoint = null;
       if (this.#flags.resume !== true) return error;
       const text = `going on without a checkpoint (${(error as Error).message}); --resume FILE keeps one elsewhere`;
-      warn(text, this.#flags.json);
+      this.#flags.warn(text);
     }
     return null;
   }
@@ -143,10 +170,7 @@ export class ImportRun {
       if (leftOut !== null) this.#rejected?.add(leftOut);
     } catch (error) {
       this.#rejected = null;
-      warn(
-        `bad lines from line ${line.line} on are not kept (${(error as Error).message})`,
-        this.#flags.json,
-      );
+      this.#flags.warn(`bad lines from line ${line.line} on are not kept (${(error as Error).message})`);
     }
   }
 

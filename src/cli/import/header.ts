@@ -1,0 +1,106 @@
+/**
+ * Which row of a table is its header, and what separates cells: the first row that names the key and fits the rows below it.
+ * Where another row could be the header as well, the person is asked.
+ */
+import { RingkeepError } from '../../common/errors.ts';
+import { type Dialect, rowEnds } from './boundaries.ts';
+import { LineSplitter } from './line-splitter.ts';
+import { cellsOf, filled, folded, type Header, listed } from './table.ts';
+
+const DELIMITERS = [', ', '; ', ',', ';', '\t', '|'];
+/** Rows among which the header is looked for. */
+const HEADER_ROWS_MAX = 100;
+
+/** What a person has said of a table. */
+export interface TableOptions extends Partial<Dialect> {
+  readonly key?: string | undefined;
+  readonly headerLine?: number;
+}
+
+interface Candidate extends Header {
+  /** Cells, with the empty ones at its end. */
+  readonly width: number;
+  /** Of the line behind it. */
+  readonly nextLine: number;
+}
+
+function rowsOf(head: Uint8Array, newline: number, dialect: Dialect, fromLine: number): Candidate[] {
+  const splitter = new LineSplitter(head.length, rowEnds(newline, dialect));
+  const rows: Candidate[] = [];
+  for (const lines of [splitter.push(head), splitter.finish()])
+    for (const line of lines) {
+      const cells = (cellsOf(Buffer.from(line.bytes!).toString(), dialect) ?? []).map((cell) => cell.trim());
+      const names = cells.slice(0, cells.findLastIndex((cell) => cell !== '') + 1);
+      const nextLine = line.number + line.bytes!.filter((byte) => byte === newline).length + 1;
+      if (names.length > 0 && line.number >= fromLine)
+        rows.push({ ...dialect, line, names, width: cells.length, nextLine });
+      if (rows.length === HEADER_ROWS_MAX) return rows;
+    }
+  return rows;
+}
+
+/** A space belongs to the delimiter only if the header has it each time. */
+function hasItsDelimiter({ line, delimiter, names }: Header): boolean {
+  return (
+    delimiter.length === 1 ||
+    Buffer.from(line.bytes!).toString().split(delimiter).length >= Math.max(2, names.length)
+  );
+}
+
+/** Returns the name of the column `key`, in whatever letter case the header has it. */
+export function columnOf({ names }: Header, key: string | undefined): string | undefined {
+  return key === undefined || names.includes(key) ? key : names.find((name) => folded(name) === folded(key));
+}
+
+/** Returns a row that could be the header too, among the `rows` of its delimiter. */
+function rivalOf(header: Candidate, rows: readonly Candidate[], key: string | undefined): Header | undefined {
+  const follows = (at: number): boolean => rows[at - 1]?.nextLine === rows[at]!.line.number;
+  const own = rows.indexOf(header);
+  let top = own;
+  while (header.names.length > 1 && follows(top) && filled(rows[top - 1]!.names) >= filled(header.names))
+    top--;
+  if (top < own) return rows[top];
+  return rows.find((row, at) => {
+    const isOther =
+      columnOf(row, key) !== undefined && folded(row.names.join()) !== folded(header.names.join());
+    return at > own && isOther && (!follows(at) || row.names.length > header.names.length);
+  });
+}
+
+/**
+ * Returns the header in the `head` of an input; if no row names the key, the one that looks most like a header.
+ * @throws RingkeepError INVALID_ARGUMENT
+ */
+export function findHeader(head: Uint8Array, newline: number, options: TableOptions): Header | undefined {
+  const { key, quotes, headerLine } = options;
+  const delimiters = options.delimiter === undefined ? DELIMITERS : [options.delimiter];
+  const tables = new Map(
+    delimiters.map((delimiter) => [delimiter, rowsOf(head, newline, { delimiter, quotes }, headerLine ?? 1)]),
+  );
+  const fits = ({ delimiter, line, names: { length } }: Header): boolean => {
+    const below = tables.get(delimiter)!.filter((row) => row.line.end > line.end);
+    return (
+      length > 1 &&
+      2 * below.filter(({ width, names }) => width >= length && names.length <= length).length > below.length
+    );
+  };
+  const all = [...tables.values()]
+    .flat()
+    .filter((row) => hasItsDelimiter(row) && row.line.number === (headerLine ?? row.line.number))
+    .sort((a, b) => a.line.number - b.line.number || b.names.length - a.names.length);
+  const keyed = all.filter((row) => columnOf(row, key) !== undefined);
+  const candidates = keyed.length > 0 ? keyed : all;
+  const header = candidates.find(fits) ?? candidates.find(({ names }) => names.length > 1) ?? candidates[0];
+  if (headerLine !== undefined && header === undefined)
+    throw new RingkeepError('INVALID_ARGUMENT', `no row begins in line ${headerLine}`);
+  if (header === undefined || headerLine !== undefined || keyed.length === 0) return header;
+  const rival = rivalOf(header, tables.get(header.delimiter)!, key);
+  if (rival === undefined) return header;
+  const both = [header, rival]
+    .map(({ line, names }) => `line ${line.number} (${listed(names)})`)
+    .join(' or ');
+  throw new RingkeepError(
+    'INVALID_ARGUMENT',
+    `the header may be ${both}; check --key, or name it with --header-line`,
+  );
+}
