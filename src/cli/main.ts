@@ -23,6 +23,8 @@ import { addScrubCommand } from './scrub.ts';
 import { addNodeCommand, addRouterCommand } from './service-commands.ts';
 import { addStatusCommand } from './status.ts';
 import { addUpCommand } from './up/command.ts';
+import { addDownCommand } from './up/down.ts';
+import { addLogsCommand } from './up/logs.ts';
 import { addScaleCommand } from './up/scale.ts';
 import { addWaldumpCommand } from './waldump.ts';
 
@@ -50,6 +52,8 @@ async function buildProgram(argv: readonly string[], done: (status: number) => v
       '\nExamples:\n  ringkeep up\n  ringkeep put user:1 \'{"name":"Ada"}\'\n  ringkeep get user:1\n  ringkeep status\n',
     );
   addUpCommand(program, done);
+  addDownCommand(program, done);
+  addLogsCommand(program, done);
   addNodeCommand(program, done);
   addRouterCommand(program, done);
   addScaleCommand(program, done);

@@ -8,7 +8,8 @@ import { RingkeepError } from '../../common/errors.ts';
 import { isErrorCode } from '../../common/failure.ts';
 import type { RotatingFile } from './rotating-file.ts';
 
-const PROGRAM = fileURLToPath(new URL('../../../bin/ringkeep.js', import.meta.url));
+/** The file that starts the command line. */
+export const PROGRAM = fileURLToPath(new URL('../../../bin/ringkeep.js', import.meta.url));
 const LINE_BYTES_MAX = 64 * 1024;
 
 /** A child's ready line. */

@@ -14,6 +14,7 @@ import { statusAt } from '../common-options.ts';
 import { obstaclesIn } from '../status.ts';
 import type { ReadyLine } from './child.ts';
 import type { Layout } from './layout.ts';
+import { commandFor } from './place.ts';
 import { attachedBoots, lacksQuorum, whatIsMissing } from './readiness.ts';
 import { ANY_ADDRESS, type ProcessReporter, type ProcessSpec, Supervised } from './supervised.ts';
 
@@ -184,6 +185,11 @@ export class Cluster {
     for (const process of [...this.#nodes, this.#router]) process.kill();
   }
 
+  /** Ends a process at once, and starts it again. */
+  restart(name: string): void {
+    [...this.#nodes, this.#router].find(({ spec }) => spec.name === name)?.restart();
+  }
+
   async #end(): Promise<void> {
     clearTimeout(this.#scaling);
     // A signal to the whole process group may end it before its turn.
@@ -306,8 +312,10 @@ export class Cluster {
       if (now > until) {
         const causes = away.map(({ spec, failure }) => failure?.message ?? `${spec.name} is not attached`);
         const why = [missing, ...causes].join('; ');
-        const text = `the cluster takes no writes after ${this.#flags.startMs} ms: ${why}; see the logs`;
-        throw new RingkeepError('NOT_READY', `${text} in ${this.#layout.directory}`);
+        const text = `the cluster takes no writes after ${this.#flags.startMs} ms: ${why}`;
+        const { directory, ephemeral } = this.#layout;
+        const logs = ephemeral ? '' : `; see \`${commandFor('logs', directory)}\``;
+        throw new RingkeepError('NOT_READY', text + logs);
       }
       await delay(STATUS_POLL_MS);
     }

@@ -1,19 +1,23 @@
 /**
- * The command `up`: a cluster on this machine, until it is told to stop. Says what happens, as text or as JSON lines
- * (`ready` once, then `ended` and `restarted`, and of `scale`: `joined`, `left` and `failed`); the processes are cluster.ts, the directory is layout.ts.
+ * The command `up`: a cluster on this machine, until it is told to stop. The processes are cluster.ts, the directory is layout.ts, what
+ * it says is report.ts.
  * INVARIANT: it ends within STOP_MS_MAX of the first signal, with status 0 if the cluster ended in order.
  */
-import { relative } from 'node:path';
 import { type Command, Option } from 'commander';
 import type { Ack } from '../../client/index.ts';
+import { RingkeepError } from '../../common/errors.ts';
+import { describe } from '../../common/failure.ts';
 import { PARTITIONS_MAX, REPLICATION_FACTOR_MAX } from '../../common/limits.ts';
 import { LOG_LEVELS, type LogLevel } from '../../common/log.ts';
-import { count, URL_DEFAULT, withJson } from '../common-options.ts';
-import { EXIT, note, print, printJson, surviveClosedOutput } from '../output.ts';
+import { count, withJson } from '../common-options.ts';
+import { EXIT, surviveClosedOutput } from '../output.ts';
 import { newClusterAckOption } from '../service-commands.ts';
-import { Cluster, type ReadyCluster } from './cluster.ts';
+import { STOP_SIGNALS, startInBackground } from './background.ts';
+import { Cluster } from './cluster.ts';
 import { type Layout, openLayout } from './layout.ts';
-import type { ProcessReporter } from './supervised.ts';
+import { DATA_DEFAULT, shortPath } from './place.ts';
+import { Report } from './report.ts';
+import { Vigil } from './vigil.ts';
 
 interface UpFlags {
   readonly nodes?: number;
@@ -22,13 +26,15 @@ interface UpFlags {
   readonly ack?: Ack;
   readonly data?: string;
   readonly ephemeral: boolean;
+  readonly background: boolean;
+  /** This is the process that `--background` has started. */
+  readonly handedOver?: boolean;
   readonly port: number;
   readonly startTimeout: number;
   readonly logLevel?: LogLevel;
   readonly json: boolean;
 }
 
-const DATA_DEFAULT = './ringkeep-data';
 const NODES_MAX = 64;
 const START_MS = 120_000;
 /** The last resort, should ending in good order hang: the children end by themselves when this process is gone. */
@@ -43,106 +49,61 @@ function whenTold(again: () => void): Promise<NodeJS.Signals> {
       told = true;
       resolve(signal);
     };
-    process.on('SIGINT', onSignal);
-    process.on('SIGTERM', onSignal);
-    process.on('SIGHUP', onSignal);
+    for (const signal of STOP_SIGNALS) process.on(signal, onSignal);
   });
 }
 
-/** Lines of JSON wait for `announced`: scripts take the first line for the ready line. */
-function reporter(json: boolean, announced: Promise<void>): ProcessReporter {
-  if (json) {
-    const tell = (event: object) => void announced.then(() => printJson(event));
-    return {
-      ended: (id, pid, reason, restartInMs) => tell({ event: 'ended', id, pid, reason, restartInMs }),
-      restarted: (id, { address, http, pid }, reason) =>
-        tell({ event: 'restarted', id, address, http, pid, reason }),
-      joined: (id, { address, http, pid }) => tell({ event: 'joined', id, address, http, pid }),
-      left: (id) => tell({ event: 'left', id }),
-      failed: (id, reason) => tell({ event: 'failed', id, reason }),
-    };
-  }
-  return {
-    ended: (name, _pid, reason, restartMs) =>
-      note(`${name} ${reason}; starting it again in ${restartMs / 1_000} s`),
-    restarted: (name, { pid, address }) => note(`${name} runs again (pid ${pid}, ${address})`),
-    joined: (name, { pid, address }) => note(`${name} runs as well (pid ${pid}, ${address})`),
-    left: (name) => note(`${name} has left`),
-    failed: (name, reason) => note(`${name} does not start: ${reason}`),
-  };
-}
-
-function shortPath(path: string): string {
-  const short = relative(process.cwd(), path);
-  return short === '' || short.startsWith('..') ? path : `./${short}`;
-}
-
-function greeting(layout: Layout, ready: ReadyCluster): string {
-  const { nodes, partitions, replicationFactor } = layout.shape;
-  const url = ready.url === URL_DEFAULT ? '' : ` --url ${ready.url}`;
-  const kept = layout.ephemeral
-    ? 'removed when this ends'
-    : 'kept when this ends; --ephemeral for a throw-away';
-  const copies = replicationFactor === 1 ? 'on one node, without a copy' : `on ${replicationFactor} nodes`;
-  const counted = nodes === 1 ? '1 node' : `${nodes} nodes`;
-  return [
-    '',
-    `Ringkeep is ready: ${counted}, ${partitions} partitions, each ${copies}.`,
-    ...ready.absent.map(({ id, reason }) => `It runs without ${id} until that comes up: ${reason}`),
-    '',
-    `  URL    ${ready.url}`,
-    `  Data   ${shortPath(layout.directory)} (${kept})`,
-    `  Logs   ${shortPath(`${layout.directory}/logs`)}`,
-    '',
-    'Try in another terminal:',
-    `  npx ringkeep put user:1 '{"name":"Ada"}'${url}`,
-    `  npx ringkeep get user:1${url}`,
-    `  npx ringkeep status${url}`,
-    '',
-    'Or in Node.js:',
-    "  import { connect } from 'ringkeep';",
-    `  const db = connect('${ready.url}');`,
-    "  await db.put('user:1', { name: 'Ada' });",
-    "  console.log(await db.get('user:1'));",
-    '',
-    'Ctrl-C ends it.',
-    '',
-  ].join('\n');
+function withAdvice(error: unknown): unknown {
+  if (!(error instanceof RingkeepError) || error.code !== 'ADDRESS_IN_USE') return error;
+  const advice =
+    'If that is another cluster, `ringkeep down` in its folder stops it; or name another port with --port (0 takes a free one)';
+  return new RingkeepError(error.code, `${describe(error)}. ${advice}`, error.outcome, { cause: error });
 }
 
 async function run(layout: Layout, flags: UpFlags): Promise<void> {
-  const { port, json, logLevel, startTimeout, ack } = flags;
-  if (!json && layout.existed && ack !== undefined)
-    note('--ack is for a new cluster; this one has what `ringkeep ack` tells');
-  let announce = () => {};
-  const announced = new Promise<void>((resolve) => {
-    announce = resolve;
+  const { port, json, logLevel, startTimeout, ack, handedOver = false } = flags;
+  const report = new Report(layout, { json, background: handedOver });
+  if (layout.existed && ack !== undefined)
+    report.note('--ack is ignored: it is for a new cluster; `ringkeep ack LEVEL` changes this one');
+  const cluster = new Cluster(layout, { port, logLevel, startMs: startTimeout, ack }, report);
+  const vigil = new Vigil(layout, {
+    warn: (text) => report.warn(text),
+    restart: (name) => cluster.restart(name),
   });
-  const cluster = new Cluster(
-    layout,
-    { port, logLevel, startMs: startTimeout, ack },
-    reporter(json, announced),
-  );
-  const told = whenTold(() => cluster.kill());
+  const asked = vigil.keep().then(() => 'ringkeep down');
+  // An orderly end would write into what may be a new cluster's directory by now.
+  asked.catch(() => cluster.kill());
+  const told = Promise.race([whenTold(() => cluster.kill()), asked]);
   try {
-    if (!json) note(layout.existed ? `starting the cluster in ${shortPath(layout.directory)}` : 'starting');
-    const starting = cluster.start();
-    // Once it was told to stop, what becomes of the start matters no more.
-    starting.catch(() => {});
-    const started = await Promise.race([starting, told]);
+    report.note(layout.existed ? `starting the cluster in ${shortPath(layout.directory)}` : 'starting');
+    for (const text of layout.warnings) report.warn(text);
+    const started = await Promise.race([cluster.start(), told]);
     if (typeof started === 'object') {
-      if (json) {
-        const { directory: data, ephemeral } = layout;
-        await printJson({ event: 'ready', ...started, data, ephemeral });
-      } else await print(greeting(layout, started));
-      announce();
-      const signal = await told;
-      if (!json) note(`${signal}: stopping; once more to stop at once`);
+      vigil.started = true;
+      await report.ready(started);
     }
+    const by = await told;
+    report.log.info('stopping', { by });
+    if (vigil.started)
+      report.note(`${by}: stopping${by.startsWith('SIG') ? '; once more to stop at once' : ''}`);
+  } catch (error) {
+    layout.restoreLogs();
+    report.log.error('stopping', { reason: error instanceof Error ? error.message : String(error) });
+    throw withAdvice(error);
   } finally {
+    vigil.end();
     setTimeout(() => process.exit(EXIT.FAILED), STOP_MS_MAX).unref();
     await cluster.stop();
   }
+}
+
+/** The options that were typed, without `--background`. */
+function typedOptions(command: Command): string[] {
+  return command.options.flatMap((option) => {
+    const name = option.attributeName();
+    if (name === 'background' || command.getOptionValueSource(name) !== 'cli') return [];
+    return option.isBoolean() ? `${option.long}` : `${option.long}=${command.getOptionValue(name)}`;
+  });
 }
 
 /** Adds the command `up`. `done` is told its exit status. */
@@ -150,6 +111,8 @@ export function addUpCommand(program: Command, done: (status: number) => void): 
   const logLevel = new Option('--log-level <level>', 'what the processes log').choices(LOG_LEVELS);
   const command = program.command('up').description('run a cluster on this machine');
   withJson(command)
+    .option('-d, --background', 'return once it takes writes; it runs until `ringkeep down`', false)
+    .addOption(new Option('--handed-over').hideHelp())
     .option('--nodes <n>', 'storage nodes (default: 3)', count(1, NODES_MAX))
     .option(
       '--replication-factor <n>',
@@ -165,12 +128,13 @@ export function addUpCommand(program: Command, done: (status: number) => void): 
     .addOption(logLevel.env('RINGKEEP_LOG'))
     .addHelpText(
       'after',
-      '\nExamples:\n  ringkeep up\n  ringkeep up --nodes 1 --ephemeral --port 0\n  ringkeep up --nodes 5 --data ./five\n',
+      '\nExamples:\n  ringkeep up\n  ringkeep up --background\n  ringkeep up --nodes 1 --ephemeral --port 0\n  ringkeep up --nodes 5 --data ./five\n',
     )
     .action(async (flags: UpFlags) => {
       if (flags.ephemeral && flags.data !== undefined) {
         command.error("error: options '--ephemeral' and '--data <dir>' exclude each other");
       }
+      if (flags.background) return done(await startInBackground(typedOptions(command)));
       surviveClosedOutput();
       const { nodes, replicationFactor, partitions } = flags;
       const layout = await openLayout(flags.ephemeral ? null : (flags.data ?? DATA_DEFAULT), {

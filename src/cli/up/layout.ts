@@ -3,23 +3,39 @@
  *
  *     DIR/up.json     shape of the cluster and the ports it used last
  *     DIR/scale.json  how many nodes `ringkeep scale` wants the running `up` to run
+ *     DIR/stop        `ringkeep down` wants the running `up` to stop
+ *     DIR/up.pid      pid of the running `up`; stays behind if that is killed
  *     DIR/lock/       held by the running `up`
  *     DIR/router/     DIR/n1/ DIR/n2/ ...     one data directory per process
- *     DIR/logs/       NAME.log and NAME.log.1 of every process
+ *     DIR/logs/       NAME.log and NAME.log.1 of every process, and of `up` itself
  *
  * INVARIANT: a directory with other people's files is refused, never filled.
  * INVARIANT: partitions and the replication factor of a cluster never change here once its nodes were started, and nodes become fewer
  * only at the word of `scale`, which has seen that nothing is left on them.
  */
-import { mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { RingkeepError } from '../../common/errors.ts';
 import { PARTITIONS_DEFAULT, REPLICATION_FACTOR_DEFAULT } from '../../common/limits.ts';
 import { type DirectoryLock, LOCK_NAME, lockDirectory, makeDirectories } from '../../common/node-disk.ts';
+import { emptiedOf, emptiedText, isGone, requireEnough, withoutShapeText } from './deleted.ts';
+import { commandFor, findCluster, LOG_FILE, LOGS_NAME, SHAPE_NAME } from './place.ts';
+import { ANY_ADDRESS } from './supervised.ts';
 
 const FORMAT = 1;
-const FILE_NAME = 'up.json';
+const STOP_NAME = 'stop';
+const PID_NAME = 'up.pid';
 const SCALE_NAME = 'scale.json';
 
 /** What was asked for on the command line; undefined: not said. */
@@ -63,13 +79,25 @@ function newShape(wanted: WantedShape): Shape {
 /** Returns the shape of an existing cluster with what was asked for. */
 function keepShape(saved: Saved, wanted: WantedShape): Shape {
   const { nodes = saved.nodes, replicationFactor, partitions } = wanted;
-  const fixed = (name: string, is: number, asked: number | undefined) => {
+  const fixed = (name: string, is: number, asked: number | undefined, how: string) => {
     if (asked !== undefined && asked !== is) {
-      throw invalid(`the cluster in this directory has ${name} ${is}; it cannot be changed to ${asked}`);
+      throw invalid(
+        `the cluster in this directory has ${name} ${is}; it cannot be changed to ${asked} here: ${how}`,
+      );
     }
   };
-  fixed('replication factor', saved.replicationFactor, replicationFactor);
-  fixed('partitions', saved.partitions, partitions);
+  fixed(
+    'replication factor',
+    saved.replicationFactor,
+    replicationFactor,
+    'start it, and then `ringkeep rebalance --replication-factor N`',
+  );
+  fixed(
+    'partitions',
+    saved.partitions,
+    partitions,
+    'leave --partitions out, or start a new cluster with --data',
+  );
   if (nodes < saved.nodes) {
     const text = `the cluster in this directory has ${saved.nodes} nodes; ${nodes} would leave data out`;
     throw invalid(`${text}: start it, and then \`ringkeep scale --nodes ${nodes}\``);
@@ -82,31 +110,63 @@ function isCount(value: unknown): value is number {
 }
 
 function parse(text: string, path: string): Saved {
+  const advice = 'delete this file, and `ringkeep up` tells what belongs into it';
   let saved: Partial<Saved>;
   try {
     saved = JSON.parse(text) as Partial<Saved>;
   } catch (cause) {
-    throw new RingkeepError('DAMAGED', `${path} cannot be parsed`, 'not_applied', { cause });
+    throw new RingkeepError('DAMAGED', `${path} cannot be parsed; ${advice}`, 'not_applied', { cause });
   }
   const { format, formed = true, nodes, replicationFactor, partitions, addresses = {} } = saved ?? {};
   if (isCount(format) && format > FORMAT) {
     throw new RingkeepError('FORMAT_TOO_NEW', `${path} has format ${format}, this build knows ${FORMAT}`);
   }
   if (!isCount(format) || !isCount(nodes) || !isCount(replicationFactor) || !isCount(partitions)) {
-    throw new RingkeepError('DAMAGED', `${path} lacks a field`);
+    throw new RingkeepError('DAMAGED', `${path} lacks a field; ${advice}`);
   }
   return { format, formed, nodes, replicationFactor, partitions, addresses };
 }
 
-function readSaved(directory: string): Saved | null {
-  const path = join(directory, FILE_NAME);
-  const names = readdirSync(directory).filter((name) => name !== LOCK_NAME && name !== 'lost+found');
-  if (names.includes(FILE_NAME)) return parse(readFileSync(path, 'utf8'), path);
-  const [first] = names;
-  if (first === undefined) return null;
-  throw invalid(
-    `${directory} is not empty and has no ${FILE_NAME} (it has ${first}); name another directory`,
+/** Whether `up` makes such an entry, and nothing is lost without it. */
+function isTrace(directory: string, name: string): boolean {
+  if (name !== LOGS_NAME) return [LOCK_NAME, PID_NAME, `${SHAPE_NAME}.tmp`, 'lost+found'].includes(name);
+  const logs = join(directory, name);
+  return statSync(logs).isDirectory() && readdirSync(logs).every((file) => LOG_FILE.test(file));
+}
+
+/** Whether an entry may be the data directory of a process. What is not is never suggested for deletion. */
+function isOfProcess(directory: string, name: string): boolean {
+  const path = join(directory, name);
+  if (!/^(router|n\d+)$/.test(name) || !statSync(path).isDirectory()) return false;
+  return readdirSync(path).every((file) =>
+    /^(FORMAT|TOPOLOGY|topology|store|wal|lock)($|\.(copy|tmp|damaged))/.test(file),
   );
+}
+
+function readSaved(directory: string): Saved | null {
+  const path = join(directory, SHAPE_NAME);
+  if (existsSync(path)) return parse(readFileSync(path, 'utf8'), path);
+  const names = readdirSync(directory).filter((name) => !isTrace(directory, name));
+  if (names.length === 0) return null;
+  const foreign = names.find((name) => !isOfProcess(directory, name));
+  if (foreign === undefined) throw invalid(withoutShapeText(directory, SHAPE_NAME, names));
+  throw invalid(
+    `${directory} is not empty and has no ${SHAPE_NAME} (it has ${foreign}); name a new or empty directory with --data`,
+  );
+}
+
+function lockFileOf(directory: string): string {
+  return join(directory, LOCK_NAME, 'LOCK');
+}
+
+/** Does what the cluster can run without, as on a full disk, and returns whether it was done. */
+function attempt(action: () => void): boolean {
+  try {
+    action();
+    return true;
+  } catch {
+    return false;
+  }
 }
 
 /** The open directory of one `up`. */
@@ -117,7 +177,11 @@ export class Layout {
   /** Whether it already held a cluster. */
   readonly existed: boolean;
   readonly addresses: Addresses;
+  /** What was found deleted when it was opened. */
+  readonly warnings: string[] = [];
   readonly #lock: DirectoryLock;
+  readonly #lockInode: number;
+  #saved: Saved | null;
 
   constructor(directory: string, ephemeral: boolean, shape: Shape, saved: Saved | null, lock: DirectoryLock) {
     this.directory = directory;
@@ -126,6 +190,48 @@ export class Layout {
     this.existed = saved?.formed === true;
     this.addresses = saved?.addresses ?? {};
     this.#lock = lock;
+    this.#lockInode = statSync(lockFileOf(directory)).ino;
+    this.#saved = saved;
+  }
+
+  /** Whether the directory at its path is still the one that was locked. */
+  isHeld(): boolean {
+    const path = lockFileOf(this.directory);
+    try {
+      return statSync(path).ino === this.#lockInode;
+    } catch {
+      return !isGone(path);
+    }
+  }
+
+  /** Whether `down` asks for the end. */
+  isAskedToStop(): boolean {
+    return existsSync(join(this.directory, STOP_NAME));
+  }
+
+  /** The processes that are known to have run, and so to have had data; none before a node has. */
+  withData(): string[] {
+    const nodes = this.nodeNames().filter(
+      (name) => (this.#saved?.addresses[name] ?? ANY_ADDRESS) !== ANY_ADDRESS,
+    );
+    return nodes.length === 0 ? [] : ['router', ...nodes];
+  }
+
+  /** Those of its own files that are gone. */
+  missingFiles(): string[] {
+    return [SHAPE_NAME, LOGS_NAME].filter((name) => isGone(join(this.directory, name)));
+  }
+
+  /** Makes them again; false if that cannot be done now. */
+  restoreFiles(): boolean {
+    this.restoreLogs();
+    attempt(() => this.save(this.#saved?.addresses ?? {}, this.#saved?.formed ?? false));
+    return this.missingFiles().length === 0;
+  }
+
+  /** Makes the folder of the logs again, but never the directory itself. */
+  restoreLogs(): void {
+    attempt(() => mkdirSync(join(this.directory, LOGS_NAME)));
   }
 
   /** Takes what `scale` asks for, once; null: nothing that is not so already. */
@@ -150,7 +256,7 @@ export class Layout {
 
   /** Log file of a process. */
   logOf(name: string): string {
-    return join(this.directory, 'logs', `${name}.log`);
+    return join(this.directory, LOGS_NAME, `${name}.log`);
   }
 
   /** Node names: n1, n2, ... */
@@ -160,14 +266,17 @@ export class Layout {
 
   /** Writes the shape and the addresses, whole or not at all. `formed`: the shape is not to change any more. */
   save(addresses: Addresses, formed: boolean): void {
-    const path = join(this.directory, FILE_NAME);
+    const path = join(this.directory, SHAPE_NAME);
     const saved: Saved = { format: FORMAT, formed, ...this.shape, addresses };
     writeFileSync(`${path}.tmp`, `${JSON.stringify(saved, null, 2)}\n`, { flush: true });
     renameSync(`${path}.tmp`, path);
+    this.#saved = saved;
   }
 
   /** Gives the directory free and removes it if it is ephemeral. Every process in it must have ended. */
   async close(): Promise<void> {
+    if (this.isHeld())
+      for (const name of [PID_NAME, STOP_NAME]) attempt(() => rmSync(join(this.directory, name)));
     await this.#lock.release();
     if (this.ephemeral) rmSync(this.directory, { recursive: true, force: true, maxRetries: 3 });
   }
@@ -175,10 +284,12 @@ export class Layout {
 
 /** What is told of a directory by the one who reads it while an `up` runs in it. Rejects with RingkeepError. */
 export function readRunning(directory: string): { readonly nodes: number; readonly router: string } {
-  const saved = readSaved(directory);
+  const saved = readSaved(findCluster(directory));
   const router = saved?.addresses.router;
   if (saved === null || router === undefined)
-    throw invalid(`there is no cluster of \`ringkeep up\` in ${directory}`);
+    throw invalid(
+      `the cluster in ${directory} has not started yet; wait until \`ringkeep up\` says that it is ready`,
+    );
   return { nodes: saved.nodes, router };
 }
 
@@ -187,6 +298,61 @@ export function wantNodes(directory: string, nodes: number): void {
   const path = join(directory, SCALE_NAME);
   writeFileSync(`${path}.tmp`, `${JSON.stringify({ nodes })}\n`, { flush: true });
   renameSync(`${path}.tmp`, path);
+}
+
+/** Asks the `up` that runs in a directory to stop. The file is empty, so that a full disk takes it. */
+export function wantStop(directory: string): void {
+  writeFileSync(join(directory, STOP_NAME), '');
+}
+
+/** Returns the pid that the last `up` of a directory has left there, which may be another process's by now. */
+export function pidIn(directory: string): number | null {
+  try {
+    const pid = Number(readFileSync(join(directory, PID_NAME), 'utf8'));
+    return isCount(pid) ? pid : null;
+  } catch {
+    return null;
+  }
+}
+
+function isInUseError(error: unknown): boolean {
+  return error instanceof RingkeepError && error.code === 'DIRECTORY_IN_USE';
+}
+
+/** Tells whether an `up` runs in a directory, by trying its lock. Not for the process that holds it, which would lose it. */
+export async function isInUse(directory: string): Promise<boolean> {
+  if (isGone(lockFileOf(directory))) return false;
+  try {
+    await (await lockDirectory(directory)).release();
+    return false;
+  } catch (error) {
+    if (isInUseError(error)) return true;
+    throw error;
+  }
+}
+
+async function takeDirectory(directory: string): Promise<DirectoryLock> {
+  try {
+    return await lockDirectory(directory);
+  } catch (cause) {
+    if (!isInUseError(cause)) throw cause;
+    const router = readSaved(directory)?.addresses.router;
+    const text = `the cluster in ${directory} is already running${router === undefined ? '' : ` at ringkeep://${router}`}`;
+    const advice = `\`${commandFor('down', directory)}\` stops it; a second one needs its own --data and --port`;
+    throw new RingkeepError('DIRECTORY_IN_USE', `${text}; ${advice}`, 'not_applied', { cause });
+  }
+}
+
+/** Returns what was deleted since the last run. Throws RingkeepError DAMAGED if that was too much. */
+function deletedSince(layout: Layout): string[] {
+  const { directory } = layout;
+  const names = layout.withData();
+  const emptied = emptiedOf(directory, names);
+  const onlyLogs = isGone(join(directory, SHAPE_NAME)) && existsSync(layout.logOf('up'));
+  if (onlyLogs || (names.length > 0 && emptied.length === names.length))
+    return [`all data of the earlier cluster in ${directory} was deleted or moved: this is a new, empty one`];
+  requireEnough(directory, names, emptied);
+  return emptied.map((name) => emptiedText(directory, name));
 }
 
 const WHY: Readonly<Record<string, string>> = {
@@ -218,14 +384,16 @@ export async function openLayout(data: string | null, wanted: WantedShape): Prom
   const directory = makeDirectory(data === null ? null : resolve(data));
   // Before the lock leaves a trace in a directory that is somebody else's.
   readSaved(directory);
-  const lock = await lockDirectory(directory);
+  const lock = await takeDirectory(directory);
   try {
     const saved = readSaved(directory);
     const shape = saved?.formed === true ? keepShape(saved, wanted) : newShape(wanted);
     const layout = new Layout(directory, data === null, shape, saved, lock);
     // Asked of an `up` that has ended since: whoever asked has given up.
-    rmSync(join(directory, SCALE_NAME), { force: true });
-    makeDirectories(join(directory, 'logs'));
+    for (const name of [SCALE_NAME, STOP_NAME, PID_NAME]) rmSync(join(directory, name), { force: true });
+    layout.warnings.push(...deletedSince(layout));
+    attempt(() => writeFileSync(join(directory, PID_NAME), `${process.pid}\n`));
+    makeDirectories(join(directory, LOGS_NAME));
     // So that a directory in which `up` is interrupted is known again.
     if (saved === null) layout.save({}, false);
     return layout;

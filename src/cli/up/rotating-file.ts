@@ -23,6 +23,8 @@ export class RotatingFile {
   /** Appends whole pieces; a piece is never divided between two files. */
   write(piece: Uint8Array): void {
     try {
+      // A file that somebody has deleted would take lines that nobody can read.
+      if (this.#file !== null && fstatSync(this.#file).nlink === 0) this.close();
       let file = this.#file ?? this.#open();
       if (this.#bytes > 0 && this.#bytes + piece.length > this.#bytesMax) {
         this.close();

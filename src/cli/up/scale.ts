@@ -3,7 +3,6 @@
  * the cluster which nodes are to leave; the moves are the controller's.
  * INVARIANT: a node is ended, and then forgotten, only when nothing is left on it.
  */
-import { resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { RingkeepError } from '../../common/errors.ts';
@@ -12,7 +11,8 @@ import { drained, drainedText } from '../members.ts';
 import { askMoves, moveAll } from '../moves.ts';
 import { EXIT, note, print, printJson } from '../output.ts';
 import type { ShownMoves } from '../shown-moves.ts';
-import { readRunning, wantNodes } from './layout.ts';
+import { isInUse, readRunning, wantNodes } from './layout.ts';
+import { commandFor, findCluster, withData } from './place.ts';
 
 const NODES_MAX = 64;
 const POLL_MS = 250;
@@ -38,7 +38,7 @@ async function whenRunning(options: ClusterOptions, nodes: number): Promise<void
     const wanted = Array.from({ length: nodes }, (_, at) => nodeName(at + 1));
     if (wanted.every((id) => alive.has(id)) && alive.size === nodes) return;
     if (performance.now() > until) {
-      const text = `${nodes} nodes do not run after ${START_MS / 1_000} s; see the logs of \`ringkeep up\``;
+      const text = `the cluster does not have ${nodes} running nodes after ${START_MS / 1_000} s; see \`ringkeep logs\``;
       throw new RingkeepError('NOT_READY', text);
     }
     await delay(POLL_MS);
@@ -113,21 +113,28 @@ export async function scaleTo(directory: string, nodes: number): Promise<ShownMo
 /** Adds the command `scale`. `done` is told its exit status. */
 export function addScaleCommand(program: Command, done: (status: number) => void): void {
   const command = program.command('scale').description('add nodes to a running `up`, or take some away');
-  withJson(command)
-    .requiredOption('--nodes <n>', 'as many as there are to be', count(1, NODES_MAX))
-    .option('--data <dir>', 'data directory of that `up`', './ringkeep-data')
+  withData(withJson(command))
+    .requiredOption('--nodes <n>', 'number of nodes afterwards', count(1, NODES_MAX))
     .addHelpText(
       'after',
       '\nExamples:\n  ringkeep scale --nodes 5\n  ringkeep scale --nodes 3 --data ./five\n',
     )
     .action(async (flags: ScaleFlags) => {
-      const directory = resolve(flags.data);
+      const directory = findCluster(flags.data);
+      // Another cluster may listen at the address that this one had.
+      if (!(await isInUse(directory))) {
+        const text = `the cluster in ${directory} is not running; start it with \`${commandFor('up', directory)}\``;
+        throw new RingkeepError('UNAVAILABLE', text, 'not_applied');
+      }
       const { nodes } = flags;
       const { nodes: before } = readRunning(directory);
       if (!flags.json && nodes !== before) note(`${before} nodes to ${nodes}`);
       const shown = await scaleTo(directory, nodes);
       if (flags.json) await printJson({ nodes, moves: shown });
-      else await print(`${nodes} nodes run, and every replica is where it belongs.`);
+      else
+        await print(
+          `${nodes === 1 ? '1 node runs' : `${nodes} nodes run`}, and every replica is where it belongs.`,
+        );
       done(EXIT.OK);
     });
 }

@@ -135,6 +135,11 @@ export class Supervised {
     this.#child?.kill();
   }
 
+  /** Ends it at once; it is started again as after any end. */
+  restart(): void {
+    this.#child?.kill();
+  }
+
   /** Resolves when it has ended for good, after `stop` or `kill`. */
   async ended(): Promise<void> {
     await this.#child?.ended;

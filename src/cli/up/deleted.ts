@@ -1,0 +1,80 @@
+/**
+ * What was deleted from the data directory of `up`, what follows from that, and the words for it. Files that are missing inside a
+ * node's store or log are damage, which the node finds itself (docs/DAMAGE.md).
+ * INVARIANT: nothing is written or deleted here; what may be deleted is only told.
+ */
+import { existsSync, readdirSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { RingkeepError } from '../../common/errors.ts';
+import { LOCK_NAME, NodeDisk } from '../../common/node-disk.ts';
+import { quorumSize, type Topology } from '../../common/topology.ts';
+import { readTopology, TOPOLOGY_NAME } from '../../node/shell/topology-file.ts';
+
+/** Tells whether nothing is at a path. What cannot be looked at is not known to be gone. */
+export function isGone(path: string): boolean {
+  try {
+    statSync(path);
+    return false;
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code === 'ENOENT';
+  }
+}
+
+/** Returns those of the processes, which have all run before, whose data is gone. */
+export function emptiedOf(directory: string, names: readonly string[]): string[] {
+  const marks = (name: string) => (name === 'router' ? ['topology'] : ['FORMAT', 'FORMAT.copy']);
+  return names.filter((name) => marks(name).every((mark) => isGone(join(directory, name, mark))));
+}
+
+/** The newest topology that the nodes have kept. */
+function keptTopology(directory: string, names: readonly string[]): Topology | undefined {
+  return names
+    .filter((name) => existsSync(join(directory, name, TOPOLOGY_NAME)))
+    .flatMap((name) => readTopology(new NodeDisk(join(directory, name))) ?? [])
+    .sort((a, b) => b.revision - a.revision)[0];
+}
+
+/** Returns how to give a cluster up. */
+export function startAnew(directory: string): string {
+  return `For a new, empty cluster, delete all of ${directory} and run \`ringkeep up\` again`;
+}
+
+/** Throws RingkeepError DAMAGED if the cluster of the processes `names` cannot do without the data of the `emptied` ones. */
+export function requireEnough(directory: string, names: readonly string[], emptied: readonly string[]): void {
+  if (emptied.length === 0) return;
+  const left = names.filter((name) => name !== 'router' && !emptied.includes(name));
+  const records = keptTopology(directory, left)?.records ?? [];
+  // One of two voters has every acknowledged write.
+  const isLost = (set: readonly { readonly node: string }[]) =>
+    set.filter(({ node }) => !emptied.includes(node)).length <
+    (set.length === 2 ? 1 : quorumSize(set.length));
+  const lost = records.filter(({ voters, previousVoters }) => isLost(voters) && isLost(previousVoters));
+  if (left.length > 0 && lost.length === 0) return;
+  const effect =
+    left.length === 0
+      ? 'no keys are left'
+      : `what is left on ${left.join(', ')} is not enough for ${lost.length} of ${records.length} partitions`;
+  const text = `the data of ${emptied.join(', ')} was deleted or moved from ${directory}: ${effect}`;
+  throw new RingkeepError('DAMAGED', `${text}. If it was moved, put it back. ${startAnew(directory)}`);
+}
+
+/** Returns what becomes of an emptied process that the cluster can do without. */
+export function emptiedText(directory: string, name: string): string {
+  const path = join(directory, name);
+  const happened = `the data of ${name} was deleted or moved`;
+  if (name === 'router') return `${happened}: it held no keys, and is rebuilt from what the nodes know`;
+  return !isGone(path) && readdirSync(path).some((file) => file !== LOCK_NAME)
+    ? `a part of ${happened}: delete the rest, ${path}, and it is rebuilt from the other nodes`
+    : `${happened}: it is rebuilt from the other nodes`;
+}
+
+/** Returns what to do with a directory that has the folders `names` of a cluster, and not its `file` with the shape. */
+export function withoutShapeText(directory: string, file: string, names: readonly string[]): string {
+  const happened = `${directory} has parts of a cluster (${names.join(', ')}), but its ${file} is gone`;
+  const topology = keptTopology(directory, names);
+  if (topology === undefined || topology.partitions === 0) return `${happened}. ${startAnew(directory)}`;
+  const { partitions, replicationFactor } = topology;
+  const nodes = topology.nodes.filter(({ membership }) => membership !== 'NODE_GONE').length;
+  const shape = JSON.stringify({ format: 1, nodes, replicationFactor, partitions });
+  return `${happened}. To keep the keys, write ${shape} into ${join(directory, file)}. ${startAnew(directory)}`;
+}

@@ -1,0 +1,80 @@
+/**
+ * The command `down`: asks the `up` of a data directory to stop, by a file there, and waits for its end.
+ * INVARIANT: no process is signalled. Whether an `up` runs is told by the directory's lock, which cannot go stale as a pid does.
+ */
+import { existsSync, readFileSync } from 'node:fs';
+import { setTimeout as delay } from 'node:timers/promises';
+import type { Command } from 'commander';
+import { RingkeepError } from '../../common/errors.ts';
+import { count, withJson } from '../common-options.ts';
+import { EXIT, print, printJson } from '../output.ts';
+import { isInUse, pidIn, wantStop } from './layout.ts';
+import { commandFor, findCluster, shortPath, withData } from './place.ts';
+
+interface DownFlags {
+  readonly data: string;
+  readonly timeout: number;
+  readonly json: boolean;
+}
+
+const POLL_MS = 50;
+const TIMEOUT_MS = 30_000;
+/** Longer than an `up` takes to stop. Afterwards the lock alone counts: the pid may be of another container. */
+const PID_TRUSTED_MS = 10_000;
+
+function exists(pid: number): boolean {
+  try {
+    // Signal 0 only asks.
+    process.kill(pid, 0);
+    return process.platform !== 'linux' || !/^State:\s+Z/m.test(readFileSync(`/proc/${pid}/status`, 'utf8'));
+  } catch {
+    return false;
+  }
+}
+
+/** Stops the `up` of a directory; false if none ran. Rejects with RingkeepError DEADLINE_EXCEEDED; the request then stands. */
+export async function stopUp(directory: string, timeoutMs: number): Promise<boolean> {
+  if (!(await isInUse(directory))) return false;
+  const pid = pidIn(directory);
+  wantStop(directory);
+  const askedAt = performance.now();
+  for (;;) {
+    await delay(POLL_MS);
+    const waitedMs = performance.now() - askedAt;
+    // Trying the lock writes into the directory, which an ephemeral cluster is removing.
+    const runs = pid !== null && waitedMs < Math.min(timeoutMs, PID_TRUSTED_MS) && exists(pid);
+    if (!runs && !(await isInUse(directory))) return true;
+    if (waitedMs < timeoutMs) continue;
+    const advice =
+      pid === null
+        ? 'it may be of a version without `down`: end it with Ctrl-C in its terminal'
+        : `if its \`up\` (pid ${pid}) was suspended, as by Ctrl-Z, it stops once it is resumed`;
+    const text = `the cluster in ${directory} still runs after ${timeoutMs} ms; ${advice}`;
+    throw new RingkeepError('DEADLINE_EXCEEDED', text, 'unknown');
+  }
+}
+
+function downText(directory: string, stopped: boolean): string {
+  const where = shortPath(directory);
+  if (!stopped) return `The cluster in ${where} is not running.`;
+  if (!existsSync(directory)) return 'Stopped. The cluster was ephemeral: its data is removed.';
+  return `Stopped. The data stays in ${where}; \`${commandFor('up', directory)}\` starts it again.`;
+}
+
+/** Adds the command `down`. `done` is told its exit status. */
+export function addDownCommand(program: Command, done: (status: number) => void): void {
+  const command = program.command('down').description('stop the cluster that `up` runs; its data stays');
+  withData(withJson(command))
+    .option('--timeout <ms>', 'how long to wait for its end', count(1, 3_600_000), TIMEOUT_MS)
+    .addHelpText(
+      'after',
+      '\nIt returns when all processes have ended. The status is 0 also if the cluster was not running.\n' +
+        '\nExamples:\n  ringkeep down\n  ringkeep down --data ./five\n',
+    )
+    .action(async (flags: DownFlags) => {
+      const data = findCluster(flags.data);
+      const stopped = await stopUp(data, flags.timeout);
+      await (flags.json ? printJson({ stopped, data }) : print(downText(data, stopped)));
+      done(EXIT.OK);
+    });
+}

@@ -1,0 +1,70 @@
+/**
+ * Lines of the processes' logs (../../common/log.ts) as entries that can be merged by time, and as `logs` prints them. A log also
+ * holds lines that are no events: the error that a process ends with, and the plain text of a crash.
+ * INVARIANT: an entry is printed as one line without control characters, whatever a client has put into a name or a message.
+ */
+
+/** A line of a log. */
+export interface LogEntry {
+  /** The process that wrote it: up, router, n1, ... */
+  readonly source: string;
+  /** Milliseconds since 1970. A line without a time has that of its neighbour; Infinity if there is none. */
+  readonly at: number;
+  /** Plain text is `{text}`. */
+  readonly fields: Readonly<Record<string, unknown>>;
+}
+
+function fieldsOf(line: string): LogEntry['fields'] {
+  try {
+    if (line.startsWith('{')) return JSON.parse(line) as LogEntry['fields'];
+  } catch {
+    // Cut off by a crash or a full disk.
+  }
+  return { text: line };
+}
+
+/** Returns the entries of consecutive lines of one process. */
+export function entriesOf(source: string, lines: readonly string[]): LogEntry[] {
+  const all = lines.map(fieldsOf);
+  const times = all.map(({ time }) => (typeof time === 'string' ? Date.parse(time) : Number.NaN));
+  let at = times.find(Number.isFinite) ?? Number.POSITIVE_INFINITY;
+  return all.map((fields, index) => {
+    at = times[index] || at;
+    return { source, at, fields };
+  });
+}
+
+/** Escapes what a terminal would obey, or would break or turn a line at. JSON stays JSON. */
+function escaped(text: string): string {
+  return text.replace(
+    /[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu,
+    (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
+  );
+}
+
+function word(value: unknown): string {
+  return typeof value === 'string' && /^[^\s"=\\]+$/.test(value) ? value : JSON.stringify(value);
+}
+
+function pairs(fields: object, prefix = ''): string[] {
+  return Object.entries(fields).flatMap(([name, value]) =>
+    typeof value === 'object' && value !== null && !Array.isArray(value)
+      ? pairs(value, `${prefix}${name}.`)
+      : `${prefix}${name}=${word(value)}`,
+  );
+}
+
+/** Returns an entry for people: time, process, level, event, and its fields as NAME=VALUE. */
+export function entryText({ source, fields }: LogEntry): string {
+  const { time = '-', level = '-', event, text, process: _kind, node, ...rest } = fields;
+  // A router's event may be about a node.
+  const about = node === undefined || node === source ? {} : { node };
+  const head = [word(time).padEnd(24), source.padEnd(6), word(level).toUpperCase().padEnd(5)];
+  const said = [event, text].filter((part) => typeof part === 'string');
+  return escaped([...head, ...said, ...pairs({ ...about, ...rest })].join(' '));
+}
+
+/** Returns an entry as JSON: its fields, and the name of its process as `log`. */
+export function entryJson({ source, fields }: LogEntry): string {
+  return escaped(JSON.stringify({ ...fields, log: source }));
+}

@@ -1,0 +1,67 @@
+/**
+ * Reads what a RotatingFile has written, and then what it adds. A file stays open between reads, so that its end is found
+ * whatever its name has become.
+ * INVARIANT: every whole line is returned once and in order, unless more than two rotations happen between two reads.
+ */
+import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
+
+interface OpenFile {
+  readonly descriptor: number;
+  readonly inode: bigint;
+  offset: number;
+}
+
+function open(path: string): OpenFile | null {
+  try {
+    const descriptor = openSync(path, 'r');
+    return { descriptor, inode: fstatSync(descriptor, { bigint: true }).ino, offset: 0 };
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null;
+    throw error;
+  }
+}
+
+function readOn(file: OpenFile): Buffer {
+  const { size } = fstatSync(file.descriptor);
+  // Somebody has emptied it.
+  if (size < file.offset) file.offset = 0;
+  const bytes = Buffer.allocUnsafe(size - file.offset);
+  const length = readSync(file.descriptor, bytes, 0, bytes.length, file.offset);
+  file.offset += length;
+  return bytes.subarray(0, length);
+}
+
+/** The reader of `path` and `path.1`; neither has to exist. */
+export class LogTail {
+  readonly #path: string;
+  /** The files of the last read, the older first. While they are open, no other file gets their inodes. */
+  #files: OpenFile[] = [];
+  #rest: Buffer = Buffer.alloc(0);
+
+  constructor(path: string) {
+    this.#path = path;
+  }
+
+  /** Returns the whole lines that are new. */
+  read(): string[] {
+    // The newer first: a rotation in between then gives one file twice, and leaves none out.
+    const named = [open(this.#path), open(`${this.#path}.1`)].reverse().filter((file) => file !== null);
+    const files = this.#files;
+    for (const file of named) {
+      if (files.some(({ inode }) => inode === file.inode)) closeSync(file.descriptor);
+      else files.push(file);
+    }
+    const bytes = Buffer.concat([this.#rest, ...files.map(readOn)]);
+    this.#files = files.filter((file) => named.some(({ inode }) => inode === file.inode));
+    for (const file of files) if (!this.#files.includes(file)) closeSync(file.descriptor);
+    const end = bytes.lastIndexOf('\n') + 1;
+    this.#rest = Buffer.from(bytes.subarray(end));
+    return bytes.toString('utf8', 0, end).split('\n').slice(0, -1);
+  }
+
+  /** Closes the files, and returns a last line that has no end, or the empty string. */
+  close(): string {
+    for (const { descriptor } of this.#files.splice(0)) closeSync(descriptor);
+    return this.#rest.toString('utf8');
+  }
+}

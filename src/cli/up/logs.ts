@@ -1,0 +1,106 @@
+/**
+ * The command `logs`: what the processes of an `up` have logged, merged by time. It reads files only, so the cluster need not run.
+ * Following a file is log-tail.ts, the form of a line log-lines.ts.
+ */
+import { existsSync, readdirSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { type Command, InvalidArgumentError } from 'commander';
+import { RingkeepError } from '../../common/errors.ts';
+import { withJson } from '../common-options.ts';
+import { EXIT, note, print } from '../output.ts';
+import { entriesOf, entryJson, entryText, type LogEntry } from './log-lines.ts';
+import { LogTail } from './log-tail.ts';
+import { findCluster, LOG_FILE, LOGS_NAME, withData } from './place.ts';
+
+interface LogsFlags {
+  readonly data: string;
+  readonly lines: number;
+  readonly follow: boolean;
+  readonly json: boolean;
+}
+
+const POLL_MS = 200;
+const LINES_DEFAULT = 100;
+const ALL = Number.POSITIVE_INFINITY;
+
+function sourcesIn(folder: string): string[] {
+  const files = existsSync(folder) ? readdirSync(folder) : [];
+  return [...new Set(files.flatMap((file) => LOG_FILE.exec(file)?.[1] ?? []))].sort();
+}
+
+function last<T>(count: number, all: readonly T[]): T[] {
+  return all.slice(Math.max(0, all.length - count));
+}
+
+/** The logs of a data directory: of the processes `names`, or, without any, of all that there are and will be. */
+export class ClusterLogs {
+  readonly #folder: string;
+  readonly #names: readonly string[];
+  readonly #tails = new Map<string, LogTail>();
+
+  /** Throws RingkeepError INVALID_ARGUMENT if there is no such cluster or process. */
+  constructor(data: string, names: readonly string[]) {
+    this.#folder = resolve(data, LOGS_NAME);
+    this.#names = names;
+    const known = sourcesIn(this.#folder);
+    // Logs may be all that is left of a cluster, and tell why.
+    if (known.length === 0) findCluster(data);
+    const unknown = names.find((name) => !known.includes(name));
+    if (unknown === undefined) return;
+    const others = known.length === 0 ? 'nothing has been logged' : `there are logs of ${known.join(', ')}`;
+    throw new RingkeepError('INVALID_ARGUMENT', `there is no log of ${JSON.stringify(unknown)}; ${others}`);
+  }
+
+  /** Returns the last `count` of the new entries, the oldest first. `isLast` closes the files, and takes lines without an end too. */
+  read(count: number, isLast: boolean): LogEntry[] {
+    for (const name of this.#names.length > 0 ? this.#names : sourcesIn(this.#folder)) {
+      if (!this.#tails.has(name)) this.#tails.set(name, new LogTail(join(this.#folder, `${name}.log`)));
+    }
+    const entries = [...this.#tails].flatMap(([name, tail]) => {
+      const lines = [...tail.read(), isLast ? tail.close() : ''].filter((line) => line.trim() !== '');
+      // Only what may be shown is parsed, from the event on that gives it a time.
+      let from = Math.max(0, lines.length - count);
+      while (from > 0 && !lines[from]?.includes('"time":')) from -= 1;
+      return entriesOf(name, lines.slice(from));
+    });
+    entries.sort((a, b) => a.at - b.at);
+    return last(count, entries);
+  }
+}
+
+function lineCount(text: string): number {
+  if (text === 'all') return ALL;
+  if (/^\d+$/.test(text)) return Number(text);
+  throw new InvalidArgumentError('It must be a whole number, or all.');
+}
+
+const HELP = `
+Times are UTC. Of each process the newest 8 to 16 MiB are kept, also when the cluster has stopped.
+
+Examples:
+  ringkeep logs
+  ringkeep logs n1 router --follow
+  ringkeep logs --lines all --json | jq 'select(.level == "warn")'
+`;
+
+/** Adds the command `logs`. `done` is told its exit status. */
+export function addLogsCommand(program: Command, done: (status: number) => void): void {
+  const command = program.command('logs').description('print the logs of the cluster that `up` runs');
+  withData(withJson(command))
+    .argument('[process...]', 'up, router, n1, n2, ... (default: all)')
+    .option('-n, --lines <n>', 'how many of the newest lines, or all', lineCount, LINES_DEFAULT)
+    .option('-f, --follow', 'keep printing new lines until Ctrl-C', false)
+    .addHelpText('after', HELP)
+    .action(async (names: string[], { data, lines, follow, json }: LogsFlags) => {
+      const logs = new ClusterLogs(data, names);
+      let entries = logs.read(lines, !follow);
+      if (entries.length === 0 && lines > 0 && !json) note('Nothing has been logged.');
+      for (;;) {
+        for (const entry of entries) await print(json ? entryJson(entry) : entryText(entry));
+        if (!follow) return done(EXIT.OK);
+        await delay(POLL_MS);
+        entries = logs.read(ALL, false);
+      }
+    });
+}

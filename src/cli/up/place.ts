@@ -1,0 +1,69 @@
+/**
+ * How `down`, `logs` and `scale` find the cluster of an `up`: by its data directory, which is relative to where they are typed.
+ * A cluster nearby is suggested, never taken in the place of the one that was named.
+ */
+import { existsSync, readdirSync } from 'node:fs';
+import { dirname, join, relative, resolve } from 'node:path';
+import type { Command } from 'commander';
+import { RingkeepError } from '../../common/errors.ts';
+
+/** The data directory when none is named. */
+export const DATA_DEFAULT = './ringkeep-data';
+/** The file by which a data directory of `up` is known. */
+export const SHAPE_NAME = 'up.json';
+/** The folder of its logs. */
+export const LOGS_NAME = 'logs';
+/** The name of a file in there; the group is its process. */
+export const LOG_FILE = /^(up|router|n\d+)\.log(?:\.1)?$/;
+
+/** Adds `--data`. */
+export function withData(command: Command): Command {
+  return command.option('--data <dir>', 'data directory that `ringkeep up` was started with', DATA_DEFAULT);
+}
+
+/** Returns a path relative to the working directory, if it is inside it. */
+export function shortPath(path: string): string {
+  const short = relative(process.cwd(), path);
+  return short === '' || short.startsWith('..') ? path : `./${short}`;
+}
+
+/** Returns `ringkeep COMMAND` for a data directory, as it can be pasted into a shell here. */
+export function commandFor(command: string, directory: string): string {
+  const path = shortPath(directory);
+  if (path === DATA_DEFAULT) return `ringkeep ${command}`;
+  const word = /^[\w./-]+$/.test(path) ? path : `'${path.replaceAll("'", "'\\''")}'`;
+  return `ringkeep ${command} --data ${word}`;
+}
+
+function hasCluster(directory: string): boolean {
+  return existsSync(join(directory, SHAPE_NAME));
+}
+
+function nearby(directory: string): string | undefined {
+  const places = [join(directory, DATA_DEFAULT)];
+  const parent = dirname(directory);
+  try {
+    for (const name of readdirSync(parent)) places.push(join(parent, name));
+  } catch {
+    // Nothing is suggested from a folder that cannot be read.
+  }
+  for (let at = parent; at !== dirname(at); at = dirname(at)) places.push(at, join(at, DATA_DEFAULT));
+  return places.find(hasCluster);
+}
+
+function noCluster(directory: string): RingkeepError {
+  const other = nearby(directory);
+  const hint = other === undefined ? '' : ` (there is one in ${shortPath(other)})`;
+  return new RingkeepError(
+    'INVALID_ARGUMENT',
+    `there is no cluster of \`ringkeep up\` in ${directory}: run this in the folder where it was started, or name its ` +
+      `data directory with --data${hint}. A cluster whose directory was deleted stops by itself`,
+  );
+}
+
+/** Returns the absolute path of `data`. Throws RingkeepError INVALID_ARGUMENT if no cluster is there. */
+export function findCluster(data: string): string {
+  const directory = resolve(data);
+  if (!hasCluster(directory)) throw noCluster(directory);
+  return directory;
+}

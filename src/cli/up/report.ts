@@ -1,0 +1,126 @@
+/**
+ * What `up` says: its greeting, and what happens to its processes, as text or as JSON lines (`ready` once, then `ended`, `restarted` and
+ * `warning`, and of `scale`: `joined`, `left` and `failed`). All of it goes into the log `up` too: in the background nobody else listens.
+ * INVARIANT: lines of JSON wait for the ready line, which scripts take the first line for.
+ */
+import { join } from 'node:path';
+import { createLog, type Log, type LogFields } from '../../common/log.ts';
+import { URL_DEFAULT } from '../common-options.ts';
+import { note, print, printJson } from '../output.ts';
+import { handOver } from './background.ts';
+import type { ReadyLine } from './child.ts';
+import type { ReadyCluster } from './cluster.ts';
+import type { Layout } from './layout.ts';
+import { commandFor, LOGS_NAME, shortPath } from './place.ts';
+import { RotatingFile } from './rotating-file.ts';
+import type { ProcessReporter } from './supervised.ts';
+
+function greeting(layout: Layout, ready: ReadyCluster, background: boolean): string {
+  const { nodes, partitions, replicationFactor } = layout.shape;
+  const url = ready.url === URL_DEFAULT ? '' : ` --url ${ready.url}`;
+  const kept = layout.ephemeral
+    ? 'removed when this ends'
+    : 'kept when this ends; --ephemeral for a throw-away';
+  const copies = replicationFactor === 1 ? 'on one node, without a copy' : `on ${replicationFactor} nodes`;
+  const counted = nodes === 1 ? '1 node' : `${nodes} nodes`;
+  const commands = [
+    `It runs in the background (pid ${process.pid}). To read its logs, and to stop it:`,
+    ...['logs', 'down'].map((command) => `  npx ${commandFor(command, layout.directory)}`),
+  ];
+  return [
+    '',
+    `Ringkeep is ready: ${counted}, ${partitions} partitions, each ${copies}.`,
+    ...ready.absent.map(({ id, reason }) => `It runs without ${id} until that comes up: ${reason}`),
+    '',
+    `  URL    ${ready.url}`,
+    `  Data   ${shortPath(layout.directory)} (${kept})`,
+    `  Logs   ${shortPath(join(layout.directory, LOGS_NAME))}`,
+    '',
+    background ? 'Try:' : 'Try in another terminal:',
+    `  npx ringkeep put user:1 '{"name":"Ada"}'${url}`,
+    `  npx ringkeep get user:1${url}`,
+    `  npx ringkeep status${url}`,
+    '',
+    'Or in Node.js:',
+    "  import { connect } from 'ringkeep';",
+    `  const db = connect('${ready.url}');`,
+    "  await db.put('user:1', { name: 'Ada' });",
+    "  console.log(await db.get('user:1'));",
+    '',
+    ...(background ? commands : ['Ctrl-C ends it.']),
+    '',
+  ].join('\n');
+}
+
+/** See the head of this file. */
+export class Report implements ProcessReporter {
+  readonly log: Log;
+  readonly #layout: Layout;
+  readonly #json: boolean;
+  readonly #background: boolean;
+  /** Null once the ready line is out. */
+  #held: object[] | null = [];
+
+  constructor(layout: Layout, { json, background }: { json: boolean; background: boolean }) {
+    this.#layout = layout;
+    this.#json = json;
+    this.#background = background;
+    const file = new RotatingFile(layout.logOf('up'));
+    const write = (line: string) => {
+      file.write(Buffer.from(line));
+      file.close();
+    };
+    this.log = createLog({ process: 'up', level: 'info', destination: { write } });
+  }
+
+  /** Tells people, and no script. */
+  note(text: string): void {
+    if (!this.#json) note(text);
+  }
+
+  async ready(ready: ReadyCluster): Promise<void> {
+    const { directory: data, ephemeral } = this.#layout;
+    const { pid } = process;
+    this.log.info('ready', { url: ready.url, pid });
+    const line = { event: 'ready', ...ready, data, ephemeral, ...(this.#background ? { pid } : {}) };
+    const text = this.#json
+      ? [line, ...(this.#held ?? [])].map((event) => JSON.stringify(event)).join('\n')
+      : greeting(this.#layout, ready, this.#background);
+    this.#held = null;
+    if (this.#background) handOver(text);
+    else await print(text);
+  }
+
+  warn(message: string): void {
+    this.#tell('warn', 'warning', { message }, `warning: ${message}`);
+  }
+
+  ended(id: string, pid: number, reason: string, restartInMs: number): void {
+    const text = `${id} ${reason}; starting it again in ${restartInMs / 1_000} s`;
+    this.#tell('warn', 'ended', { id, pid, reason, restartInMs }, text);
+  }
+
+  restarted(id: string, { address, http, pid }: ReadyLine, reason: string): void {
+    const text = `${id} runs again (pid ${pid}, ${address})`;
+    this.#tell('info', 'restarted', { id, address, http, pid, reason }, text);
+  }
+
+  joined(id: string, { address, http, pid }: ReadyLine): void {
+    this.#tell('info', 'joined', { id, address, http, pid }, `${id} runs as well (pid ${pid}, ${address})`);
+  }
+
+  left(id: string): void {
+    this.#tell('info', 'left', { id }, `${id} has left`);
+  }
+
+  failed(id: string, reason: string): void {
+    this.#tell('warn', 'failed', { id, reason }, `${id} does not start: ${reason}`);
+  }
+
+  #tell(level: 'info' | 'warn', event: string, fields: LogFields, text: string): void {
+    this.log[level](event, fields);
+    if (!this.#json) note(text);
+    else if (this.#held === null) void printJson({ event, ...fields });
+    else this.#held.push({ event, ...fields });
+  }
+}
