@@ -121,29 +121,42 @@ export function addOptions(command: Command): Command {
     .option('--value-size <bytes>', 'bytes of a value (default: 1000)', count(0, VALUE_BYTES_MAX))
     .option('-p, --property <name=value>', 'any parameter of YCSB; repeatable', collect, [])
     .option('-P, --properties <file>', 'parameters from a file, as YCSB has them; repeatable', collect, [])
-    .addOption(choice('--mode <mode>', 'way to the cluster', ['routed', 'direct'] as const, 'routed'))
+    .addOption(
+      choice(
+        '--mode <mode>',
+        'through the router, or straight to the nodes',
+        ['routed', 'direct'] as const,
+        'routed',
+      ),
+    )
     .addOption(
       choice('--ack <level>', 'acknowledgement of writes', ['leader', 'quorum', 'all'] as const, 'quorum'),
     )
     .addOption(choice('--read <level>', 'level of reads', READ_LEVELS, 'linearizable'))
-    .addOption(choice('--arrival <kind>', 'times of an open loop', ARRIVALS, 'poisson'))
+    .addOption(
+      choice('--arrival <kind>', 'how operations are spaced in time, with --target', ARRIVALS, 'poisson'),
+    )
     .option('--processes <n>', 'client processes', count(1, 256), 1)
     .option('--runs <n>', 'repeated runs', count(1, 1_000), 1)
     .option('--warmup <s>', 'seconds before the measured part', number(0, 86_400), 3)
     .option(
       '--drain <s>',
-      'seconds after it for what is waiting (default: the time of a request)',
+      'seconds to wait for open operations at the end (default: the timeout of a request)',
       number(0, 3_600),
     )
     .option('--no-load', 'do not write the records first')
-    .option('--spin', 'start operations to the microsecond, for a core of each process', false)
-    .option('--seed <n>', 'of all random choices', count(0, 2 ** 31), 1)
+    .option('--spin', 'start operations to the microsecond; costs a core per process', false)
+    .option('--seed <n>', 'seed of all random choices', count(0, 2 ** 31), 1)
     .option('--spawn [nodes]', 'start a throw-away cluster for it (default: 3 nodes)', count(1, NODES_MAX))
     .option('--partitions <n>', 'partitions of a spawned cluster', count(1, PARTITIONS_MAX))
     .option('--replication-factor <n>', 'copies in a spawned cluster', count(1, REPLICATION_FACTOR_MAX))
     .option('--kill <node@s>', 'kill a node of a spawned cluster then, such as leader@10s', killPlan)
-    .option('--sweep [rates]', 'raise the rate to the knee, or over these: 1000,2000,4000', rates)
-    .option('--sweep-factor <n>', 'each rate to the one before', number(1.01, 100), 1.5)
+    .option(
+      '--sweep [rates]',
+      'raise the rate until it is not kept up (the knee), or try these: 1000,2000,4000',
+      rates,
+    )
+    .option('--sweep-factor <n>', 'ratio of each rate to the one before', number(1.01, 100), 1.5)
     .option('--sweep-refine <n>', 'rates between the last good one and the first bad one', count(0, 20), 2)
     .option('--p99-limit <ms>', 'the knee is also where p99 is above this', number(0, 3_600_000))
     .option('--prometheus <name=url>', 'sample this server over HTTP; repeatable', collect, [])

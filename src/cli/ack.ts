@@ -49,10 +49,10 @@ function text({ cluster, keyspaces }: ShownAcks): string {
 /** Adds the command `ack`. `done` is told its exit status. */
 export function addAckCommand(program: Command, done: (status: number) => void): void {
   const command = program.command('ack').description('show or set when writes are acknowledged by default');
-  const level = new Argument('[level]', 'the new default; none: show those that are set');
+  const level = new Argument('[level]', 'the new default; leave it out to see the current ones');
   withCluster(command)
     .addArgument(level.choices(ACK_LEVELS))
-    .option('--keyspace <name>', 'of this keyspace instead of the whole cluster', '')
+    .option('--keyspace <name>', 'set it for this keyspace instead of the whole cluster', '')
     .option('--unset', 'let the keyspace have the default of the cluster again', false)
     .addHelpText(
       'after',

@@ -16,6 +16,7 @@ import type { ChaosCluster, Target } from '../chaos/target.ts';
 import { RingkeepError } from '../common/errors.ts';
 import { toJson } from '../common/text.ts';
 import { count, unreachable, withJson } from './common-options.ts';
+import { requireWritable } from './files.ts';
 import { EXIT, print, showError } from './output.ts';
 
 interface ChaosFlags {
@@ -301,6 +302,8 @@ async function onStage<C extends ChaosCluster>(stage: Stage<C>, flags: ChaosFlag
 }
 
 async function chaos(flags: ChaosFlags): Promise<number> {
+  requireWritable(flags.html);
+  requireWritable(flags.history);
   if (flags.url === undefined) return onStage(await ownStage(flags), flags);
   const stage = await runningStage(flags.url);
   try {
@@ -317,11 +320,11 @@ function seedOf(text: string): number {
 }
 
 const HELP = `
-The status is 0 if nothing was broken, 1 if a guarantee was, 3 if nothing was exercised. Without --url it starts processes of its
-own, and ends them; docs/CHAOS.md says what each fault does and how to read the report.
+The status is 0 if nothing was broken, 1 if a guarantee was, 2 after an error, 3 if nothing was exercised. Without --url it starts
+processes of its own, and ends them; docs/CHAOS.md says what each fault does and how to read the report.
 
 With --url nothing is started. A cluster that others use becomes slower for them, and refuses requests of theirs, while it is
-flooded: do not name one whose users may not notice. Faults of clients are the only ones unless others are named; pause, kill,
+flooded: do not name one whose users must not be disturbed. Faults of clients are the only ones unless others are named; pause, kill,
 terminate and kill-router hit processes of this machine, and what they end has to be started again by whatever watches over it,
 such as \`ringkeep up\`. The run works in a keyspace of its own and deletes it at the end.
 
@@ -355,12 +358,17 @@ export function addChaosCommand(program: Command, done: (status: number) => void
       `faults at once at most, where several are; default: ${TOGETHER_MAX}`,
       count(2, 8),
     )
-    .option('--seconds <n>', 'time for faults; one that has begun is ended', count(1, SECONDS_MAX), 60)
+    .option(
+      '--seconds <n>',
+      'how long faults are injected; the last one runs to its end',
+      count(1, SECONDS_MAX),
+      60,
+    )
     .option('--rounds <n>', 'end after so many rounds, if that is sooner', count(1, 1_000_000))
     .option('--seed <n>', 'which faults, in which order; default: any', seedOf)
     .option('--nodes <n>', 'storage nodes', count(1, 9), 3)
     .option('--partitions <n>', 'partitions', count(1, 64), 6)
-    .option('--replication-factor <n>', 'voters of each partition', count(1, 7), 3)
+    .option('--replication-factor <n>', 'nodes that hold each partition', count(1, 7), 3)
     .option('--clients <n>', 'clients; half of them go to the leaders directly', count(2, 64), 6)
     .option('--html <file>', 'write a report')
     .option('--history <file>', 'write every operation, for check-history')

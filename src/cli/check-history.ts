@@ -20,6 +20,7 @@ import { renderTimeline } from '../check/timeline.ts';
 import type { HistoryEvent } from '../common/history.ts';
 import { toJson } from '../common/text.ts';
 import { withJson } from './common-options.ts';
+import { requireFile, requireWritable } from './files.ts';
 import { EXIT, print, showError } from './output.ts';
 
 interface CheckFlags {
@@ -84,6 +85,8 @@ export function reportLines({ result, keys, operations, elapsedMs }: CheckReport
 }
 
 async function check(file: string, flags: CheckFlags): Promise<number> {
+  if (file !== '-') requireFile(file);
+  requireWritable(flags.html);
   const events = await readEvents(file);
   const report = await checkHistory(events, { timeoutMs: flags.timeout * 1_000 });
   if (flags.html !== undefined) {

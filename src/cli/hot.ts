@@ -52,7 +52,7 @@ export function addHotCommand(program: Command, done: (status: number) => void):
   withCluster(
     program.command('hot').description('show the keys, partitions and nodes that are asked for most'),
   )
-    .option('--limit <n>', 'keys and partitions', count(1, HOT_TOLD_MAX), HOT_TOLD_DEFAULT)
+    .option('--limit <n>', 'how many keys and partitions to show', count(1, HOT_TOLD_MAX), HOT_TOLD_DEFAULT)
     .addHelpText('after', '\nRates are operations per second of about the last half minute.\n')
     .action(async (flags: HotFlags) => {
       const { limit, timeout } = flags;

@@ -63,8 +63,8 @@ async function drain(node: string, flags: DrainFlags): Promise<number> {
 
 const DRAIN_HELP = `
 The node goes on serving until others have its replicas; then it can be stopped for good. It gets none back, also when it is started
-again, until --undo. A node that does not answer any more can leave as well. The moves begin at once, also with --automatic off; with
---undo it gets its share again as soon as moves begin.
+again, until --undo. A node that does not answer any more can leave as well. The moves begin at once, also after
+\`rebalance --automatic off\`; with --undo it gets its share again as soon as moves begin.
 
 Exit status: 0 when nothing is left on it; 1 if somebody has aborted the moves; 3 if something cannot go anywhere.
 
@@ -75,9 +75,11 @@ Examples:
 
 /** Adds the command `drain`. `done` is told its exit status. */
 export function addDrainCommand(program: Command, done: (status: number) => void): void {
-  const command = program.command('drain').description('let a node give all of its replicas away');
+  const command = program
+    .command('drain')
+    .description('move all replicas off a node, so that it can be stopped');
   withCluster(command)
-    .argument('<node>', 'its id')
+    .argument('<node>', 'id of the node, as `ringkeep status` shows it')
     .option('--undo', 'let it be a member again', false)
     .option('--no-wait', 'do not wait until nothing is left on it')
     .addHelpText('after', DRAIN_HELP)
@@ -94,9 +96,9 @@ Examples:
 
 /** Adds the command `forget`. `done` is told its exit status. */
 export function addForgetCommand(program: Command, done: (status: number) => void): void {
-  const command = program.command('forget').description('let a node go that was stopped for good');
+  const command = program.command('forget').description('remove a drained and stopped node from the cluster');
   withCluster(command)
-    .argument('<node>', 'its id')
+    .argument('<node>', 'id of the node, as `ringkeep status` shows it')
     .addHelpText('after', FORGET_HELP)
     .action(async (node: string, flags: ClusterOptions) => {
       await askMoves(flags, { order: 'MOVES_FORGET', node });

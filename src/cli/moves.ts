@@ -195,18 +195,18 @@ export function addRebalanceCommand(program: Command, done: (status: number) => 
   const command = program.command('rebalance').description('move replicas to where they belong');
   withCluster(command)
     .option('--plan', 'show what would be moved, with bytes and an estimate, and move nothing', false)
-    .option('--abort', 'end what runs: what has begun is taken back, or ended where that cannot be', false)
-    .option('--show', 'show how replicas are moved, and how far that is', false)
+    .option('--abort', 'stop the moves: those under way are undone, or finished if it is too late', false)
+    .option('--show', 'show the settings and the progress of moves', false)
     .option('--no-wait', 'begin, and do not wait for the end')
     .option('--rate <bytes>', 'what a node sends, and what it takes, per second for moves: 16MiB', bytes)
     .option('--per-node <n>', 'moves that a node takes part in at a time', count(1, MOVES_PER_NODE_MAX))
     .option(
       '--lost-after <s>',
-      'replace a node that is away for so long; 0: never',
+      'replace a node that is away for so many seconds; 0: never',
       count(0, LOST_AFTER_S_MAX),
     )
     .option('--automatic <on|off>', 'whether moves begin by themselves', onOrOff)
-    .option('--replication-factor <n>', 'voters of each partition', count(1, REPLICATION_FACTOR_MAX))
+    .option('--replication-factor <n>', 'nodes that hold each partition', count(1, REPLICATION_FACTOR_MAX))
     .addHelpText('after', HELP)
     .action(async (flags: RebalanceFlags) => {
       const modes = [flags.plan, flags.abort, flags.show, isChange(flags)].filter(Boolean).length;

@@ -74,9 +74,10 @@ export function addSaltCommands(program: Command, done: (status: number) => void
     .option('--counter', 'spread the increments of a counter over parts instead; reads sum them')
     .addOption(new Option('--delta <n>', 'what every increment of it adds (default: 1)').argParser(deltaText))
     .addOption(
-      new Option('--mixed', 'its increments add anything: its sum is not linearizable then').conflicts(
-        'delta',
-      ),
+      new Option(
+        '--mixed',
+        'allow increments of any size; reads of the sum are then not linearizable',
+      ).conflicts('delta'),
     )
     .addHelpText(
       'after',
@@ -85,14 +86,16 @@ export function addSaltCommands(program: Command, done: (status: number) => void
     .action(async (key: string, flags: SaltFlags) => {
       const { copies: asked, counter = false } = flags;
       if (!counter && (flags.delta !== undefined || flags.mixed === true))
-        saltCommand.error('error: --delta and --mixed are of counters: add --counter');
+        saltCommand.error('error: --delta and --mixed are for counters: add --counter');
       const salted = await withClient(flags, (client) => salt(client, key, flags));
       const names = counter ? (['part', 'parts'] as const) : undefined;
       if (flags.json) await printJson({ key, asked, ...salted });
       else await print(saltedText(key, salted, asked, names));
       done(EXIT.OK);
     });
-  const unsaltCommand = program.command('unsalt').description('make a key one like any other again');
+  const unsaltCommand = program
+    .command('unsalt')
+    .description('undo `salt`: serve a key from its own partition only');
   withKeyspace(withCluster(unsaltCommand))
     .argument('<key>')
     .addHelpText('after', '\nExample:\n  ringkeep unsalt front-page\n')

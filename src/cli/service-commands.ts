@@ -16,7 +16,7 @@ import {
 } from '../common/limits.ts';
 import { LOG_LEVELS, type LogLevel } from '../common/log.ts';
 import { formatAddress, parseClusterUrl } from '../common/wire/address.ts';
-import { ACK_LEVELS, collect, count, withJson } from './common-options.ts';
+import { ACK_LEVELS, count, withJson } from './common-options.ts';
 import { runService } from './service.ts';
 
 const NODES_MAX = 1_000;
@@ -86,6 +86,11 @@ function routersAt(url: string): readonly string[] {
   }
 }
 
+function collectRouters(text: string, earlier: readonly string[]): readonly string[] {
+  // Taken for an address, a URL would leave the node waiting in silence.
+  return [...earlier, ...(/^(ringkeep|https?):\/\//.test(text) ? routersAt(text) : [text])];
+}
+
 function parseNodeId(text: string): string {
   if (/^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/.test(text)) return text;
   throw new InvalidArgumentError('Use 1 to 64 letters, digits, dots, dashes and underscores.');
@@ -101,7 +106,11 @@ function withService(command: Command, listen: string): Command {
       .option('--http-listen <host:port>', 'serve /metrics and /healthz there')
       .option('--advertise-client <host:port>', 'address that clients are told')
       .option('--peer <id=host:port>', 'how to reach a node from here; repeatable', collectPeer, new Map())
-      .option('--insecure', 'allow addresses that other machines can reach', false)
+      .option(
+        '--insecure',
+        'allow addresses that other machines can reach, though nothing is authenticated',
+        false,
+      )
       .option(
         '--protocol-max <n>',
         'speak at most this version of the protocol, as before an upgrade',
@@ -118,19 +127,19 @@ export function addNodeCommand(program: Command, done: (status: number) => void)
   withService(command, '127.0.0.1:0')
     .requiredOption('--id <id>', 'name of the node, unique in its cluster for ever', parseNodeId)
     .option('--advertise <host:port>', 'address that nodes and routers are told')
-    .option('--router <host:port>', 'a router to attach to; repeatable', collect, [])
+    .option('--router <host:port>', 'a router to attach to; repeatable', collectRouters, [])
     .option('--join <url>', 'a cluster that exists, by its URL: ringkeep://HOST:PORT[,HOST:PORT]', routersAt)
-    .option('--zone <zone>', 'failure zone; voters are spread over zones')
+    .option('--zone <zone>', 'failure zone; the replicas of a partition are spread over zones')
     .option('--value-bytes-max <n>', 'longest value in bytes', count(1, VALUE_BYTES_CEILING))
     .option('--checkpoint-bytes <n>', 'log growth between two checkpoints', bytes)
     .option('--wal-retention-bytes <n>', 'log kept for followers that come back', bytes)
     .option('--wal-segment-bytes <n>', 'size of a log file', bytes)
     .option('--scrub-interval-ms <ms>', 'time between two comparisons of the replicas', interval)
-    .option('--scrub-bytes-per-second <n>', 'what these read at most, all together', bytes)
+    .option('--scrub-bytes-per-second <n>', 'most that those comparisons read, all together', bytes)
     .option('--table-check-interval-ms <ms>', 'pause between two checks of all tables for damage', interval)
     .option(
       '--salt-reads-per-second <n>',
-      'salt keys that are read so often; 0: never by itself',
+      'copy keys that are read this often to other nodes; 0: never',
       count(0, 1e9),
     )
     .addHelpText(
@@ -180,7 +189,7 @@ export function addNodeCommand(program: Command, done: (status: number) => void)
 
 /** The option `--ack` of what forms a cluster. */
 export function newClusterAckOption(): Option {
-  const text = 'when writes of a new cluster are acknowledged that name no level (default: quorum)';
+  const text = 'whose disks a write waits for in a new cluster, unless it names a level (default: quorum)';
   return new Option('--ack <level>', text).choices(ACK_LEVELS);
 }
 
@@ -191,7 +200,7 @@ export function addRouterCommand(program: Command, done: (status: number) => voi
     .option('--id <id>', 'name of the router', parseNodeId)
     .option('--initial-nodes <n>', 'form a new cluster once this many nodes are here', count(1, NODES_MAX))
     .option('--partitions <n>', 'partitions of a new cluster', count(1, PARTITIONS_MAX))
-    .option('--replication-factor <n>', 'voters of each partition', count(1, REPLICATION_FACTOR_MAX))
+    .option('--replication-factor <n>', 'nodes that hold each partition', count(1, REPLICATION_FACTOR_MAX))
     .addOption(newClusterAckOption())
     .addHelpText(
       'after',

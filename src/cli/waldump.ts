@@ -53,7 +53,10 @@ function locate(directory: string): { readonly disk: NodeDisk; readonly wal: str
   if (basename(path) === WAL_NAME && existsSync(path)) {
     return { disk: new NodeDisk(dirname(path)), wal: WAL_NAME };
   }
-  throw new RingkeepError('INVALID_ARGUMENT', `${directory} is no data directory of a node: there is no log`);
+  throw new RingkeepError(
+    'INVALID_ARGUMENT',
+    `${directory} is not the data directory of a node, such as ringkeep-data/n1`,
+  );
 }
 
 /** Adds the command `waldump`. `done` is told its exit status: 1 if there are bytes that are no record. */

@@ -1,0 +1,27 @@
+/**
+ * Checks of the files that a command line names, before work is spent that a wrong name would lose. The errors keep the system's codes.
+ * Nothing is opened: a name may be that of a pipe.
+ */
+import { accessSync, constants, existsSync, statSync } from 'node:fs';
+import { dirname } from 'node:path';
+
+function refuse(code: string, text: string): never {
+  throw Object.assign(new Error(`${code}: ${text}`), { code });
+}
+
+/** Throws ENOENT or EISDIR, with the path, unless it names a file. */
+export function requireFile(path: string): void {
+  const found = statSync(path, { throwIfNoEntry: false });
+  if (found === undefined) refuse('ENOENT', `there is no file ${path}`);
+  if (found.isDirectory()) refuse('EISDIR', `${path} is a directory; name a file`);
+}
+
+/** Throws unless a file can be written at `path`, if one is given. */
+export function requireWritable(path: string | undefined): void {
+  if (path === undefined) return;
+  const folder = dirname(path);
+  if (!existsSync(folder)) refuse('ENOENT', `${path} cannot be written: there is no directory ${folder}`);
+  const exists = existsSync(path);
+  if (exists) requireFile(path);
+  accessSync(exists ? path : folder, constants.W_OK);
+}

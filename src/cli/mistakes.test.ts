@@ -1,0 +1,33 @@
+/** Likely mistakes on the command line are told before anything is started. */
+import { tmpdir } from 'node:os';
+import { Command } from 'commander';
+import { afterEach, expect, it, vi } from 'vitest';
+import { addChaosCommand } from './chaos.ts';
+import { addCheckHistoryCommand } from './check-history.ts';
+import { addNodeCommand } from './service-commands.ts';
+
+afterEach(() => void vi.restoreAllMocks());
+
+it.each([
+  [['chaos', '--html', 'absent/report.html'], 'there is no directory absent'],
+  [['chaos', '--history', tmpdir()], `${tmpdir()} is a directory`],
+  [['check-history', tmpdir()], `${tmpdir()} is a directory`],
+  [['check-history', 'absent.jsonl'], 'ENOENT there is no file absent.jsonl'],
+  [['check-history', '-', '--html', 'absent/report.html'], 'there is no directory absent'],
+])('refuses %j', async (args, text) => {
+  const written = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  const [program, done] = [new Command(), vi.fn()];
+  for (const add of [addChaosCommand, addCheckHistoryCommand]) add(program, done);
+  await program.parseAsync(args, { from: 'user' });
+  expect(written.mock.calls).toEqual([[expect.stringContaining(text)]]);
+  expect(done).toHaveBeenCalledWith(2);
+});
+
+it('takes the URL of a cluster for --router', () => {
+  const program = new Command().exitOverride().configureOutput({ writeErr: () => {} });
+  addNodeCommand(program, () => {});
+  const node = program.commands[0]!;
+  node.parseOptions(['--router', 'a:1', '--router', 'ringkeep://b:2,c:3']);
+  expect(node.opts().router).toEqual(['a:1', 'b:2', 'c:3']);
+  expect(() => node.parseOptions(['--router', 'http://a:1'])).toThrow('the scheme must be ringkeep://');
+});
