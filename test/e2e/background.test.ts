@@ -2,6 +2,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest';
@@ -73,7 +74,8 @@ it('leaves nothing of an ephemeral cluster', { timeout: TEST_MS }, async () => {
 
 it('stops by itself when its directory is deleted', { timeout: TEST_MS }, async () => {
   await up();
-  rmSync(data, { recursive: true, maxRetries: 5 });
+  // A node may add a file meanwhile; unlike rmSync, this lists a folder anew when it tries again.
+  await rm(data, { recursive: true, maxRetries: 10 });
   await allGone(pids);
 });
 
