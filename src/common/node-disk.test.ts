@@ -1,11 +1,18 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, rmSync, statfsSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { RingkeepError } from './errors.ts';
-import { LOCK_NAME, lockDirectory, makeDataDirectory, makeDirectories, NodeDisk } from './node-disk.ts';
+import {
+  blockBytes,
+  LOCK_NAME,
+  lockDirectory,
+  makeDataDirectory,
+  makeDirectories,
+  NodeDisk,
+} from './node-disk.ts';
 
 let root = '';
 const children: ChildProcess[] = [];
@@ -96,5 +103,21 @@ describe('makeDirectories', () => {
 describe('NodeDisk', () => {
   test('keeps paths inside its root', () => {
     expect(() => new NodeDisk(root).readSync('../x')).toThrow(/assertion failed/);
+  });
+});
+
+describe('the unit of free space, where transfers are best at 1 MiB', () => {
+  const bsize = 1024 * 1024;
+
+  test('is frsize', () => {
+    expect(blockBytes(root, { bsize, frsize: 512 })).toBe(512);
+  });
+
+  test('is asked of Linux if Node does not tell it', () => {
+    expect(blockBytes(root, { bsize })).toBe(process.platform === 'linux' ? statfsSync(root).bsize : bsize);
+  });
+
+  test('is bsize if nobody tells it', () => {
+    expect(blockBytes(join(root, 'absent'), { bsize })).toBe(bsize);
   });
 });

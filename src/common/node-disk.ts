@@ -1,11 +1,12 @@
 /**
  * `Disk` on a real file system: the one module that imports `node:fs` for storage bytes, and the lock of a
  * data directory. Owns the mapping of errno to `DiskErrorCode` and the loops over short reads and writes;
- * retries nothing, caches nothing and knows no file format.
+ * retries nothing, caches no contents and knows no file format.
  * INVARIANT: `write` ends without an error only if the kernel took every byte; `sync` is fdatasync and runs
  * once, since after a failed one the kernel may have dropped the dirty pages (Rebello et al., USENIX ATC
  * 2020).
  */
+import { spawnSync } from 'node:child_process';
 import * as fs from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { Level } from 'level';
@@ -154,6 +155,7 @@ class NodeFile implements DiskFile {
  */
 export class NodeDisk implements Disk {
   readonly #root: string;
+  #blockBytes: number | undefined;
 
   constructor(root: string) {
     this.#root = root;
@@ -225,10 +227,41 @@ export class NodeDisk implements Disk {
 
   freeBytesSync(): number {
     return mapped(() => {
-      const { bavail, bsize } = fs.statfsSync(this.#root);
-      return bavail * bsize;
+      const figures = fs.statfsSync(this.#root);
+      this.#blockBytes ??= blockBytes(this.#root, figures);
+      return figures.bavail * this.#blockBytes;
     });
   }
+}
+
+const USUAL_BLOCK_BYTES = 4096;
+const STAT_TIMEOUT_MS = 10_000;
+
+/**
+ * Returns the unit in which statfs(2) counts. On Linux that is `frsize`, which not every Node tells; `bsize` is the best size of a
+ * transfer, 1 MiB on virtiofs. Only an unusual one is worth a process to ask, and stands if `stat` gives no answer.
+ */
+export function blockBytes(path: string, { bsize, frsize }: { bsize: number; frsize?: number }): number {
+  if (frsize) return frsize;
+  if (process.platform !== 'linux' || bsize <= USUAL_BLOCK_BYTES) return bsize;
+  const options = { encoding: 'utf8', timeout: STAT_TIMEOUT_MS } as const;
+  return Number(spawnSync('stat', ['-f', '-c', '%S', resolve(path)], options).stdout) || bsize;
+}
+
+/** btrfs, ZFS and bcachefs, by their numbers in Linux's statfs(2). */
+const COPYING_TYPES: ReadonlySet<number> = new Set([0x9123683e, 0x2fc12fc1, 0xca451a4e]);
+
+/** Tells whether the file system of `path` is known to take new blocks for what is overwritten, as APFS on macOS does too. */
+export function copiesOnWrite(path: string): boolean {
+  return process.platform === 'darwin' || COPYING_TYPES.has(mapped(() => fs.statfsSync(path).type));
+}
+
+/**
+ * Opens a directory to fsync it. On macOS Node does that with F_FULLFSYNC, which empties the drive's cache, also of what
+ * a library has left there by a plain fsync. Rejects with the system's error.
+ */
+export function openDirectory(path: string): Promise<Pick<fs.promises.FileHandle, 'sync' | 'close'>> {
+  return fs.promises.open(path, 'r');
 }
 
 function syncPath(path: string): void {

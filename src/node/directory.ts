@@ -9,7 +9,13 @@ import { NO_BYTES } from '../common/bytes.ts';
 import type { Finding } from '../common/damage.ts';
 import type { Disk } from '../common/disk.ts';
 import type { Log } from '../common/log.ts';
-import { type DirectoryLock, lockDirectory, makeDataDirectory, NodeDisk } from '../common/node-disk.ts';
+import {
+  copiesOnWrite,
+  type DirectoryLock,
+  lockDirectory,
+  makeDataDirectory,
+  NodeDisk,
+} from '../common/node-disk.ts';
 import { orDamage, removeStore, StoreDamage } from '../common/tables/files.ts';
 import type { Topology } from '../common/topology.ts';
 import type { NodeCoreOptions } from './core/api.ts';
@@ -145,6 +151,9 @@ export class NodeDirectory {
   #openWal(listener: WalListener): OpenedWal {
     const { walSegmentBytes = WAL_DEFAULTS.segmentBytes, walReserveBytes = WAL_DEFAULTS.reserveBytes } =
       this.#options;
+    const { dataDirectory, surroundings } = this.#options;
+    const isCopied = surroundings?.memory === undefined && copiesOnWrite(dataDirectory);
+    const aheadBytes = isCopied ? 0 : WAL_DEFAULTS.aheadBytes;
     return openWal({
       disk: this.disk,
       directory: 'wal',
@@ -157,7 +166,7 @@ export class NodeDirectory {
         this.#timers.add(timer.unref());
       },
       listener,
-      options: { segmentBytes: walSegmentBytes, reserveBytes: walReserveBytes },
+      options: { segmentBytes: walSegmentBytes, reserveBytes: walReserveBytes, aheadBytes },
     });
   }
 

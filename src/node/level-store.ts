@@ -7,7 +7,7 @@
  * memtable, fsynced before it is named, in order: a prefix of the batches. The node's WAL replays the rest.
  * INVARIANT: so `sync` means "the memtable has become a table" (`#flush`). A write with `sync: true` would
  * not do, even with a trusted log: it fsyncs the current log file, never one that was switched away from
- * before.
+ * before. On macOS LevelDB's fsync ends in the drive's cache; the WAL's own, before its head goes, empties that.
  * INVARIANT: after the first failed write no later one is tried, so that no gap can arise. Reads go on.
  */
 import { performance } from 'node:perf_hooks';

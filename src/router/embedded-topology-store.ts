@@ -2,8 +2,8 @@
  * The topology store inside a router, durable on this machine's disk: for clusters that live on one machine.
  * Owns its row format, group commit and what damage it can detect; the semantics are `TopologyTable`'s.
  * INVARIANT: every batch is written with `sync: true` before anybody hears of it, so no memtable switch
- * leaves an unsynced log behind: `level-store.ts` has to flush, this does not. (Relied on: fsync of a log
- * younger than the MANIFEST keeps the new file's name too, as on ext4, xfs and btrfs.)
+ * leaves an unsynced log behind: `level-store.ts` has to flush, this does not. The directory is fsynced
+ * after it: that keeps the name of a new log, and on macOS LevelDB's own fsync ends in the drive's cache.
  * INVARIANT: after a failed write no other is tried and nothing is answered from memory: LevelDB would go on
  * in a log that is torn in the middle, whose reader skips what follows the tear. It has to be opened again.
  * INVARIANT: that reader drops damaged blocks in silence, so the header sums up all rows: a lost or stale row
@@ -17,6 +17,7 @@ import type { DiskErrorCode } from '../common/disk.ts';
 import { assert, type ErrorCode, RingkeepError } from '../common/errors.ts';
 import { hashBytes } from '../common/hash.ts';
 import { isCorruption, type LevelDatabase, openLevel, toDiskError } from '../common/leveldb.ts';
+import { openDirectory } from '../common/node-disk.ts';
 import { StoreDamage } from '../common/tables/files.ts';
 import { checkDatabase } from '../common/tables/table-check.ts';
 import type { StoreChange, StoreEntry, StoreKey } from './controller/types.ts';
@@ -147,12 +148,14 @@ export async function openEmbeddedTopologyStore(
   directory: string,
   options: EmbeddedTopologyStoreOptions = {},
 ): Promise<EmbeddedTopologyStore> {
-  let database: LevelDatabase | null = null;
+  let database: Rows | null = null;
   try {
     // LevelDB may end the process where it reads a damaged table.
     await checkDatabase(directory);
-    database = await openLevel(directory, SIZES);
-    const rows = await database.iterator().all();
+    const level = await openLevel(directory, SIZES);
+    database = level;
+    const rows = await level.iterator().all();
+    database = await durableRows(level, directory);
     if (rows.length === 0) {
       const header = { storeId: randomBytes(8).toString('hex'), digest: toHex(0n) } satisfies Header;
       const row = encodeRow(HEADER_KEY, 0, header);
@@ -165,6 +168,15 @@ export async function openEmbeddedTopologyStore(
     await database?.close().catch(() => undefined);
     throw toOpenError(error);
   }
+}
+
+/** The directory stays open, so that a write needs no descriptor when clients have taken them all. */
+async function durableRows(level: LevelDatabase, path: string): Promise<Rows> {
+  const directory = await openDirectory(path);
+  return {
+    batch: (rows, options) => level.batch(rows, options).then(() => directory.sync()),
+    close: () => level.close().finally(() => directory.close()),
+  };
 }
 
 /** Returns an empty store that ends with its router. */

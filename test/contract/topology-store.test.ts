@@ -3,6 +3,7 @@
  * particular to each: durability and damage of the former, unknown outcomes and restores of the latter.
  */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { open as openFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Level } from 'level';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
@@ -284,6 +285,15 @@ describe('EmbeddedTopologyStore on disk', () => {
     await Promise.all(Array.from({ length: 100 }, (_, n) => cas(store, partition(n, 0))));
     expect(batch.mock.calls.length).toBeLessThanOrEqual(2);
     for (const call of batch.mock.calls as unknown[][]) expect(call[1]).toEqual({ sync: true });
+    await close(store);
+  });
+
+  it("acknowledges nothing on LevelDB's fsync alone", async () => {
+    const store = await open();
+    const handle = await openFile(directory.path);
+    await handle.close();
+    vi.spyOn(Object.getPrototypeOf(handle), 'sync').mockRejectedValueOnce(new Error('EIO'));
+    expect(await cas(store, cluster)).toMatchObject({ status: 'unknown' });
     await close(store);
   });
 

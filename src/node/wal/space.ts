@@ -1,14 +1,17 @@
 /**
  * The WAL's dealings with a full disk: a reserve file whose removal lets metas (promises!) through, and the
  * question whether there is room again. Decides nothing about groups.
- * INVARIANT: the reserve consists of written bytes, so that its blocks are really taken.
+ * INVARIANT: the reserve consists of random bytes, so that its blocks are taken also where a file system
+ * compresses or deduplicates. One of another length than is asked for is replaced.
  * INVARIANT: groups of entries alone never eat the space that a removed reserve has freed (`roomFor`).
  */
+import { randomBytes } from 'node:crypto';
 import type { Disk, DiskError } from '../../common/disk.ts';
 import { RESERVE_NAME } from './recovery.ts';
 import { diskError } from './segment-files.ts';
 
-const ZEROES = new Uint8Array(64 * 1024);
+/** Random bytes that are made at a time while the node runs: its event loop waits for them. */
+const PIECE_BYTES = 1024 * 1024;
 
 export class SpaceReserve {
   readonly #disk: Disk;
@@ -16,6 +19,8 @@ export class SpaceReserve {
   readonly #reserveBytes: number;
   readonly #spareBytes: number;
   #present: boolean;
+  /** There is one of another length: until it is replaced, it gives what space it has. */
+  #outdated: boolean;
 
   /** `spareBytes`: what must be free besides before the disk counts as not full. */
   constructor(disk: Disk, directory: string, reserveBytes: number, spareBytes: number) {
@@ -24,16 +29,18 @@ export class SpaceReserve {
     this.#reserveBytes = reserveBytes;
     this.#spareBytes = spareBytes;
     this.#present = reserveBytes === 0 || this.#find();
+    this.#outdated = !this.#present && disk.existsSync(this.#path);
   }
 
-  /** The reserve is held (a reserve of no bytes always is). */
+  /** A reserve is held (a reserve of no bytes always is). */
   get present(): boolean {
-    return this.#present;
+    return this.#present || this.#outdated;
   }
 
   /** Gives the reserve's space free; false if there is none to give. */
   free(): boolean {
-    if (!this.#present || this.#reserveBytes === 0) return false;
+    if (!this.present || this.#reserveBytes === 0) return false;
+    this.#outdated = false;
     this.#present = false;
     this.#disk.removeSync(this.#path);
     return true;
@@ -56,12 +63,9 @@ export class SpaceReserve {
       done(null);
       return;
     }
-    const chunks: Uint8Array[] = [];
-    for (let left = this.#reserveBytes; left > 0; left -= ZEROES.length) {
-      chunks.push(left >= ZEROES.length ? ZEROES : ZEROES.subarray(0, left));
-    }
     let file: ReturnType<Disk['openSync']>;
     try {
+      this.free();
       file = this.#disk.openSync(this.#path, true);
     } catch (error) {
       done(diskError(error));
@@ -73,10 +77,15 @@ export class SpaceReserve {
       else this.#disk.removeSync(this.#path);
       done(error);
     };
-    file.write(0, chunks, (writeError) => {
-      if (writeError !== null) finish(writeError);
-      else file.sync(finish);
-    });
+    const writeFrom = (offset: number): void => {
+      const end = Math.min(offset + PIECE_BYTES, this.#reserveBytes);
+      file.write(offset, [randomBytes(end - offset)], (error) => {
+        if (error !== null) finish(error);
+        else if (end < this.#reserveBytes) writeFrom(end);
+        else file.sync(finish);
+      });
+    };
+    writeFrom(0);
   }
 
   /**
@@ -86,11 +95,12 @@ export class SpaceReserve {
     if (this.#present) return true;
     if (!this.enough()) return false;
     try {
-      this.#disk.replaceSync(this.#path, new Uint8Array(this.#reserveBytes));
+      this.#disk.replaceSync(this.#path, randomBytes(this.#reserveBytes));
     } catch (error) {
       if (diskError(error).code === 'ENOSPC') return false;
       throw error;
     }
+    this.#outdated = false;
     this.#present = true;
     return true;
   }

@@ -24,7 +24,8 @@ import { WalWriter, type WriterOptions } from './writer.ts';
  */
 export const WAL_DEFAULTS: WriterOptions = {
   segmentBytes: WAL_SEGMENT_BYTES,
-  reserveBytes: WAL_SEGMENT_BYTES + 8 * 1024 * 1024,
+  // One block more than the zeroes of 0.1.0, which are told by their length and replaced.
+  reserveBytes: WAL_SEGMENT_BYTES + 8 * 1024 * 1024 + 4096,
   markIdleMs: 20,
   fullRetryMs: 500,
   aheadBytes: WAL_AHEAD_BYTES,

@@ -1,0 +1,46 @@
+import { deflateSync } from 'node:zlib';
+import { describe, expect, test } from 'vitest';
+import { Machine } from '../../../test/support/wal-machine.ts';
+import { SpaceReserve } from './space.ts';
+import { WAL_DEFAULTS } from './wal.ts';
+
+const MIB = 1024 * 1024;
+const PATH = 'wal/RESERVE';
+
+function setUp(bytes: number, zeroes = 0) {
+  const { disk, clock } = new Machine(1);
+  disk.makeDirectorySync('wal');
+  if (zeroes > 0) disk.replaceSync(PATH, new Uint8Array(zeroes));
+  return { disk, clock, reserve: new SpaceReserve(disk, 'wal', bytes, 0) };
+}
+
+describe('the reserve', () => {
+  test.each(['at the start', 'later'])('can be neither compressed nor deduplicated if made %s', (when) => {
+    const { disk, clock, reserve } = setUp(2.5 * MIB, 3 * MIB);
+    if (when === 'later') reserve.restore((error) => expect(error).toBeNull());
+    else reserve.restoreSync();
+    clock.run(1000);
+    const bytes = Buffer.from(disk.readSync(PATH));
+    expect(bytes.length).toBe(2.5 * MIB);
+    expect(deflateSync(bytes).length).toBeGreaterThanOrEqual(bytes.length);
+    expect(bytes.lastIndexOf(bytes.subarray(0, 64))).toBe(0);
+  });
+
+  test('replaces the zeroes of 0.1.0, once', () => {
+    const { disk, reserve } = setUp(WAL_DEFAULTS.reserveBytes, 40 * MIB);
+    const head = () => [...disk.readSync(PATH).subarray(0, 64)];
+    reserve.restoreSync();
+    const first = head();
+    expect(first.some(Boolean)).toBe(true);
+    new SpaceReserve(disk, 'wal', WAL_DEFAULTS.reserveBytes, 0).restoreSync();
+    expect(head()).toEqual(first);
+  });
+
+  test('gives the space of an old one that a full disk does not let it replace', () => {
+    const { disk, reserve } = setUp(8192, 4096);
+    disk.limitFreeBytes(0);
+    expect(reserve.restoreSync()).toBe(false);
+    expect([reserve.free(), reserve.free()]).toEqual([true, false]);
+    expect(disk.freeBytesSync()).toBe(4096);
+  });
+});
