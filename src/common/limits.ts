@@ -251,13 +251,11 @@ export const CONNECTION_STREAMS_MAX = 256;
 export const SERVER_STREAMS_MAX = 1_024;
 /** Unary calls that one server answers at a time. */
 export const UNARY_IN_FLIGHT_MAX = 1_024;
-/** HTTP/2 session memory of a server, in MB (frames and headers, not message bytes). */
-export const SERVER_SESSION_MEMORY_MB = 64;
 /** Unsent bytes of one stream before its sender is told no: requests, replication, topology and control. */
 export const SESSION_SEND_BYTES_MAX = 64 * 1024 * 1024;
 export const PEER_SEND_BYTES_MAX = 64 * 1024 * 1024;
 export const PUSH_SEND_BYTES_MAX = 32 * 1024 * 1024;
-/** Unsent reply bytes over all sessions of one server; near it, values are answered with OVERLOADED. */
+/** Unsent reply bytes over all sessions and unary calls of one server; near it, values are answered with OVERLOADED. */
 export const SERVER_REPLY_BYTES_MAX = 128 * 1024 * 1024;
 /**
  * A stream's expected and unsent reply bytes before its reads wait, and its unsent ones before values are answered with

@@ -21,7 +21,7 @@ export interface StreamLimits {
   readonly inFlightMax: number;
   /** Unsent reply bytes of one session before it is not read any more. */
   readonly replyBytesMax: number;
-  /** Unsent reply bytes of all sessions before values are refused. */
+  /** Unsent reply bytes of all sessions and unary calls before values are refused. */
   readonly serverReplyBytesMax: number;
   /** Request bytes of one session that wait for its share before it is not read any more; and of all of them. */
   readonly waitingBytesMax: number;

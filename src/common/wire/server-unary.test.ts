@@ -1,3 +1,4 @@
+import { connect } from 'node:http2';
 import { Client, credentials, Metadata, type ServiceError, status as Status } from '@grpc/grpc-js';
 import { afterEach, describe, expect, it } from 'vitest';
 import { listen, putRequest, receiptReply, recorder, until, valueReply } from '../../../test/support/wire.ts';
@@ -10,7 +11,7 @@ import { grpcConnector } from './connections.ts';
 import { makeHello } from './handshake.ts';
 import type { Hello, Reply, Request } from './messages.ts';
 import { failureCodec, type Method, methods } from './schema.ts';
-import { ClientIdPool } from './server-unary.ts';
+import { ClientIdPool, completeRequest } from './server-unary.ts';
 
 const cleanups: (() => unknown)[] = [];
 afterEach(async () => {
@@ -151,6 +152,10 @@ describe('unary calls', () => {
     ['OVERLOADED', Status.RESOURCE_EXHAUSTED],
     ['DEADLINE_EXCEEDED', Status.DEADLINE_EXCEEDED],
     ['VALUE_TOO_LARGE', Status.INVALID_ARGUMENT],
+    ['COUNTER_SALTED', Status.FAILED_PRECONDITION],
+    ['DAMAGED', Status.UNAVAILABLE],
+    ['TOO_OLD', Status.OUT_OF_RANGE],
+    ['VIEW_GONE', Status.ABORTED],
     ['INTERNAL', Status.INTERNAL],
   ] as const)('tell %s as a status with the whole failure in the trailer', async (code, status) => {
     const { put } = await serve((request) =>
@@ -195,6 +200,18 @@ describe('unary calls', () => {
     expect(server.stats().unary).toBe(0);
   });
 
+  it.each([
+    [0, undefined, 10_000],
+    [60_000, undefined, 60_000],
+    [0, 60_000, 60_000],
+    [20_000, 60_000, 20_000],
+    [60_000, 20_000, 20_000],
+    [900_000, undefined, 300_000],
+    [0, 900_000, 300_000],
+  ])('with time_left_ms %s and deadline %s have %s ms', (timeLeftMs, deadlineMs, expected) => {
+    expect(completeRequest({ ...putRequest(1), timeLeftMs }, 'put', deadlineMs).timeLeftMs).toBe(expected);
+  });
+
   it('are bounded in number', async () => {
     const handler = recorder();
     const server = await listen({ keyValue: handler }, { limits: { unaryMax: 1 } });
@@ -207,6 +224,49 @@ describe('unary calls', () => {
     const { connection, requests } = handler.sessions[0]!;
     connection.reply([receiptReply(requests[0]!)]);
     expect(await first).toHaveProperty('response');
+  });
+});
+
+describe('long replies of unary calls', { timeout: 120_000 }, () => {
+  const MIB = 1024 * 1024;
+  const value = Buffer.alloc(MIB);
+  const request: Request = { ...putRequest(1), put: null, operation: 'get', get: LINEARIZABLE_GET };
+  const get = { hello: null, request };
+
+  it('come, or are refused with an outcome, and leave the connection to writes', async () => {
+    const { handler, server, call } = await serve((one) => (one.put ? receiptReply(one) : undefined));
+    const gets = Array.from({ length: 200 }, () => call(methods.get, get, 100_000));
+    await until(() => handler.sessions.length === 200, 'all gets', 60_000);
+    for (const { connection } of handler.sessions) connection.reply([valueReply(1, value)]);
+    expect(await call(methods.put, { hello: null, request: putRequest(1) }, 100_000)).toHaveProperty(
+      'response',
+    );
+    const refused = (await Promise.all(gets)).flatMap((one) =>
+      'error' in one ? [failureOf(one.error)] : [],
+    );
+    expect(refused.map(({ code, outcome }) => [code, outcome])).toEqual(
+      Array(136).fill(['OVERLOADED', 'not_applied']),
+    );
+    await until(() => server.stats().replyBytes === 0, 'the room to come back');
+  });
+
+  it('leave room for others while a connection does not read, and all of it when that is gone', async () => {
+    const handler = recorder(({ id }) => valueReply(id, value));
+    const server = await listen({ keyValue: handler }, { limits: { serverReplyBytesMax: 8 * MIB } });
+    const stalled = connect(`http://${server.address}`, { settings: { initialWindowSize: 0 } });
+    cleanups.push(
+      () => server.stop(0),
+      () => stalled.destroy(),
+    );
+    const body = methods.get.requestSerialize(get);
+    const frame = Buffer.concat([Buffer.of(0, 0, 0, 0, body.length), body]);
+    const headers = { ':method': 'POST', ':path': methods.get.path, 'content-type': 'application/grpc' };
+    for (let n = 0; n < 10; n += 1) stalled.request(headers).end(frame);
+    await until(() => handler.sessions.length === 10 && server.stats().unary === 0, 'all answers');
+    expect(server.stats().replyBytes).toBe(4 * MIB);
+    expect(await plainClient(server.address)(methods.get, get, 100_000)).toHaveProperty('response');
+    stalled.destroy();
+    await until(() => server.stats().replyBytes === 0, 'the room to come back');
   });
 });
 

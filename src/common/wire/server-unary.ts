@@ -19,7 +19,7 @@ import type { Failure, Hello, Reply, Request, UnaryRequest } from './messages.ts
 import { failureCodec } from './schema.ts';
 import { orRefuse, type StreamHost } from './server-stream.ts';
 
-const STATUSES: Partial<Record<ErrorCode, Status>> = {
+const STATUSES: Record<ErrorCode, Status> = {
   INVALID_ARGUMENT: Status.INVALID_ARGUMENT,
   KEY_TOO_LARGE: Status.INVALID_ARGUMENT,
   VALUE_TOO_LARGE: Status.INVALID_ARGUMENT,
@@ -37,7 +37,15 @@ const STATUSES: Partial<Record<ErrorCode, Status>> = {
   NOT_A_COUNTER: Status.FAILED_PRECONDITION,
   IDEMPOTENCY_CONFLICT: Status.FAILED_PRECONDITION,
   SESSION_TIME: Status.FAILED_PRECONDITION,
+  COUNTER_SALTED: Status.FAILED_PRECONDITION,
+  SECOND_ROUTER: Status.FAILED_PRECONDITION,
+  FORMAT_TOO_NEW: Status.FAILED_PRECONDITION,
+  DIRECTORY_IN_USE: Status.FAILED_PRECONDITION,
+  ADDRESS_IN_USE: Status.FAILED_PRECONDITION,
+  INSECURE_LISTEN: Status.FAILED_PRECONDITION,
   SESSION_EXPIRED: Status.ABORTED,
+  VIEW_GONE: Status.ABORTED,
+  TOO_OLD: Status.OUT_OF_RANGE,
   COUNTER_OVERFLOW: Status.OUT_OF_RANGE,
   ACK_NOT_REACHED: Status.DEADLINE_EXCEEDED,
   DEADLINE_EXCEEDED: Status.DEADLINE_EXCEEDED,
@@ -47,8 +55,10 @@ const STATUSES: Partial<Record<ErrorCode, Status>> = {
   SHUTTING_DOWN: Status.UNAVAILABLE,
   NOT_READY: Status.UNAVAILABLE,
   CLOSED: Status.UNAVAILABLE,
-  DAMAGED: Status.DATA_LOSS,
+  // It is repaired from the other replicas: asking again helps.
+  DAMAGED: Status.UNAVAILABLE,
   WRITE_LOST: Status.DATA_LOSS,
+  INTERNAL: Status.INTERNAL,
 };
 
 /** Converts a Failure to what grpc-js takes as an error. The text is plain ASCII, as a header must be. */
@@ -96,11 +106,8 @@ export function completeRequest(
   }
   if (WITH_ARGUMENTS.includes(kind) && !given[kind])
     throw new RingkeepError('INVALID_ARGUMENT', `the ${kind} operation is missing`);
-  const timeLeftMs = Math.min(
-    given.timeLeftMs > 0 ? given.timeLeftMs : REQUEST_TIMEOUT_MS,
-    deadlineMs ?? REQUEST_TIMEOUT_MS,
-    REQUEST_TIMEOUT_MS_MAX,
-  );
+  const askedMs = given.timeLeftMs > 0 ? given.timeLeftMs : (deadlineMs ?? REQUEST_TIMEOUT_MS);
+  const timeLeftMs = Math.min(askedMs, deadlineMs ?? askedMs, REQUEST_TIMEOUT_MS_MAX);
   const operation = given[kind] ? {} : { [kind]: kind === 'get' ? LINEARIZABLE_GET : {} };
   return { ...given, ...operation, id: 1, timeLeftMs, attempt: Math.max(1, given.attempt), operation: kind };
 }

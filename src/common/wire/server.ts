@@ -52,12 +52,13 @@ import type {
   Value,
 } from './messages.ts';
 import { readGates } from './read-gate.ts';
-import { services as schema } from './schema.ts';
+import { methods, services as schema } from './schema.ts';
 import { serveAttach, serveSubscribe, serveWatch } from './server-pushes.ts';
 import { SessionCall } from './server-session.ts';
 import { overloaded, type StreamHost, type StreamLimits } from './server-stream.ts';
 import { ClientIdPool, serveAdmin, serveUnary, toStatus, type UnaryKind } from './server-unary.ts';
 import { StandardServices } from './standard-services.ts';
+import { UnaryReplies } from './unary-replies.ts';
 
 export type { StreamLimits } from './server-stream.ts';
 
@@ -77,7 +78,7 @@ export interface ServerStats {
   readonly streams: number;
   readonly sessions: number;
   readonly unary: number;
-  /** Unsent reply bytes of all sessions. */
+  /** Unsent reply bytes of all sessions and unary calls. */
   readonly replyBytes: number;
 }
 
@@ -100,7 +101,6 @@ const SERVER_OPTIONS: ChannelOptions = {
   'grpc.max_send_message_length': limits.MESSAGE_BYTES_MAX,
   'grpc.max_receive_message_length': limits.MESSAGE_BYTES_MAX,
   'grpc.max_concurrent_streams': limits.CONNECTION_STREAMS_MAX,
-  'grpc-node.max_session_memory': limits.SERVER_SESSION_MEMORY_MB,
   'grpc.keepalive_time_ms': limits.SERVER_KEEPALIVE_MS,
   'grpc.keepalive_timeout_ms': limits.SERVER_KEEPALIVE_MS,
   'grpc.default_compression_algorithm': 0,
@@ -133,6 +133,7 @@ class GrpcServer implements WireServer, StreamHost {
   readonly #sessions = new Set<SessionCall>();
   readonly #pushes = new Set<StreamEnd>();
   readonly #pool = new ClientIdPool();
+  readonly #replies = new UnaryReplies(this);
   #streams = 0;
   #unary = 0;
   #replyBytes = 0;
@@ -302,7 +303,10 @@ class GrpcServer implements WireServer, StreamHost {
         );
         this.#sessions.add(session);
       },
-      Get: unary<Value>('get', (reply) => reply.value),
+      Get: this.#replies.bounded(
+        ({ value }) => value.length,
+        unary<Value>('get', (reply) => reply.value),
+      ),
       Put: unary<Receipt>('put', (reply) => reply.receipt),
       Delete: unary<Receipt>('delete', (reply) => reply.receipt),
       Increment: unary<Receipt>('increment', (reply) => reply.receipt),
@@ -315,10 +319,11 @@ class GrpcServer implements WireServer, StreamHost {
       handler.giveUp ??
       (() => Promise.reject(new RingkeepError('INVALID_ARGUMENT', 'a router has no keys: ask a node')));
     this.#server.addService(schema.admin, {
-      Status: (
-        call: ServerUnaryCall<{ hello: Hello | null }, StatusReply>,
-        callback: sendUnaryData<StatusReply>,
-      ) => this.#admitUnary(callback, (done) => serveAdmin(call, this, (peer) => handler.status(peer), done)),
+      Status: this.#replies.bounded(
+        (reply) => methods.status.responseSerialize(reply).length,
+        (call: ServerUnaryCall<{ hello: Hello | null }, StatusReply>, callback: sendUnaryData<StatusReply>) =>
+          this.#admitUnary(callback, (done) => serveAdmin(call, this, (peer) => handler.status(peer), done)),
+      ),
       HashPartition: (call: ServerUnaryCall<HashRequest, HashReply>, callback: sendUnaryData<HashReply>) =>
         this.#admitUnary(callback, (done) =>
           serveAdmin(call, this, (peer) => handler.hashPartition(peer, call.request.partition), done),
@@ -335,10 +340,13 @@ class GrpcServer implements WireServer, StreamHost {
         this.#admitUnary(callback, (done) =>
           serveAdmin(call, this, (peer) => handler.moves(peer, call.request), done),
         ),
-      Hot: (call: ServerUnaryCall<HotRequest, HotReply>, callback: sendUnaryData<HotReply>) =>
-        this.#admitUnary(callback, (done) =>
-          serveAdmin(call, this, (peer) => handler.hot(peer, call.request.limit), done),
-        ),
+      Hot: this.#replies.bounded(
+        (reply) => methods.hot.responseSerialize(reply).length,
+        (call: ServerUnaryCall<HotRequest, HotReply>, callback: sendUnaryData<HotReply>) =>
+          this.#admitUnary(callback, (done) =>
+            serveAdmin(call, this, (peer) => handler.hot(peer, call.request.limit), done),
+          ),
+      ),
       Scrub: (call: ServerUnaryCall<ScrubRequest, ScrubReply>, callback: sendUnaryData<ScrubReply>) =>
         this.#admitUnary(callback, (done) =>
           serveAdmin(call, this, (peer) => handler.scrub(peer, call.request), done, limits.SCRUB_PROTOCOL),
