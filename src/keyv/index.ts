@@ -1,7 +1,7 @@
 /**
  * What `import ... from 'ringkeep/keyv'` gives: a store for Keyv, the interface that many packages have for
  * their caches. Keyv encodes values and checks their time itself; here they are kept, for that time, by the
- * SDK. It needs nothing of the package `keyv`, and fits its types.
+ * SDK. It needs nothing of the package `keyv`, and fits the types of its versions 5 and 6.
  * INVARIANT: every namespace is a keyspace of its own: `clear` and `iterator` touch nothing else.
  * INVARIANT: a call that fails tells it once: by an event, or with `throwOnErrors` by its rejection.
  */
@@ -12,6 +12,7 @@ import { type Ack, checkAck, checkNames } from '../client/options.ts';
 import { retryClass } from '../client/retry-policy.ts';
 import { RingkeepError } from '../common/errors.ts';
 import { TTL_MS_MAX } from '../common/limits.ts';
+import { Entries } from './entries.ts';
 
 /** Options of a store. */
 export interface KeyvRingkeepOptions {
@@ -24,11 +25,16 @@ export interface KeyvRingkeepOptions {
   readonly ack?: Ack;
   /** Calls that fail reject; default: they emit `error` and tell that nothing was found or done. */
   readonly throwOnErrors?: boolean;
+  /**
+   * Keys of Keyv 5 are stored with the `NAMESPACE:` that it puts before them, where Ringkeep 0.1.0 looks for them; default:
+   * without, where Keyv 6 does. All stores of a namespace need the same.
+   */
+  readonly keepPrefix?: boolean;
 }
 
 /** One write of `setMany`. */
 export interface KeyvRingkeepEntry {
-  /** As Keyv gives it, without the namespace. */
+  /** As Keyv gives it. */
   readonly key: string;
   /** What Keyv has made of the caller's value: text, unless it is told not to serialize. */
   readonly value: unknown;
@@ -36,7 +42,7 @@ export interface KeyvRingkeepEntry {
   readonly ttl?: number | undefined;
 }
 
-const OPTION_NAMES: ReadonlySet<string> = new Set(['keyspace', 'ack', 'throwOnErrors']);
+const OPTION_NAMES: ReadonlySet<string> = new Set(['keyspace', 'ack', 'throwOnErrors', 'keepPrefix']);
 /** Deletes of one `clear` that are open at once. */
 const CLEAR_OPEN_MAX = 256;
 
@@ -50,7 +56,8 @@ function livingFor(ttl: number | undefined): PutOptions {
 
 /**
  * A store for `new Keyv({ store })`, over a client that is there already or one of its own. Each Keyv needs
- * its own store, since it tells the namespace once and not with every call; they may share a client.
+ * its own store, since it tells the namespace once and not with every call; they may share a client. It emits
+ * `error` with every error that no call rejects with; without any listener, calls reject.
  *
  * @example
  * import { Keyv } from 'keyv';
@@ -63,27 +70,38 @@ function livingFor(ttl: number | undefined): PutOptions {
  * console.log(await cache.get('front'));
  * await cache.disconnect();
  */
-export class KeyvRingkeep {
+export class KeyvRingkeep extends EventEmitter {
   /** Keyv 5 has an `iterator` only over stores of a dialect that it knows, and asks for nothing else here. */
   readonly opts: Record<string, unknown> = { dialect: 'etcd' };
   readonly #db: RingkeepClient;
   readonly #ownsClient: boolean;
   readonly #options: KeyvRingkeepOptions;
-  readonly #events = new EventEmitter<{ error: [Error] }>();
+  #servesKeyv6 = false;
   #namespace: string | undefined;
-  #entries: Keyspace;
+  #keyspace: Keyspace;
 
   /**
    * @param target a client, which its owner closes, or the URL of a cluster
    * @throws RingkeepError INVALID_ARGUMENT for a bad URL or option
    */
   constructor(target: RingkeepClient | string, options: KeyvRingkeepOptions = {}) {
+    super();
     checkNames('KeyvRingkeep', options, OPTION_NAMES);
     checkAck(options.ack, null);
     this.#options = options;
     this.#ownsClient = typeof target === 'string';
     this.#db = typeof target === 'string' ? connect(target) : target;
-    this.#entries = this.#keyspaceOf(undefined);
+    this.#keyspace = this.#keyspaceOf(undefined);
+  }
+
+  /**
+   * Keyv 6 asks for this when it is given a store, and Keyv 5 never does: nothing else tells a store which of them it serves.
+   * With none declared, times come as times to live from both.
+   * @internal
+   */
+  get capabilities(): never {
+    this.#servesKeyv6 = true;
+    return undefined as never;
   }
 
   /** What Keyv keeps apart from others; set by Keyv. */
@@ -93,7 +111,7 @@ export class KeyvRingkeep {
 
   /** Goes on with the entries of another `namespace`. @throws RingkeepError INVALID_ARGUMENT if it makes the name of its keyspace longer than 64 bytes */
   set namespace(namespace: string | undefined) {
-    this.#entries = this.#keyspaceOf(namespace);
+    this.#keyspace = this.#keyspaceOf(namespace);
     this.#namespace = namespace;
   }
 
@@ -104,10 +122,10 @@ export class KeyvRingkeep {
     return this.#db.keyspace(namespace ? `${keyspace}:${namespace}` : keyspace, options);
   }
 
-  /** Calls `listener` with every error that no call rejects with; `event` is `error`. Without any listener, calls reject. */
-  on(event: 'error', listener: (error: Error) => void): this {
-    this.#events.on(event, listener);
-    return this;
+  #entries(namespace = this.#namespace): Entries {
+    const keyspace = namespace === this.#namespace ? this.#keyspace : this.#keyspaceOf(namespace);
+    const asGiven = !namespace || this.#servesKeyv6 || this.#options.keepPrefix === true;
+    return new Entries(keyspace, asGiven ? '' : `${namespace}:`);
   }
 
   /** Resolves with the value of `key`, `undefined` if it is absent. */
@@ -117,8 +135,8 @@ export class KeyvRingkeep {
 
   /** Resolves with values in the order of `keys`. */
   getMany<Value>(keys: readonly string[]): Promise<(Value | undefined)[]> {
-    const entries = this.#entries as Keyspace<Value>;
-    return this.#each(keys, (key) => entries.get(key), undefined);
+    const entries = this.#entries();
+    return this.#each(keys, async (key) => (await entries.get(key))?.value as Value | undefined, undefined);
   }
 
   /** Writes `value` to `key`, which goes after `ttl` ms. Resolves with whether it is known to be written. */
@@ -126,14 +144,16 @@ export class KeyvRingkeep {
     return (await this.#put([{ key, value, ttl }]))[0]!;
   }
 
-  /** Writes many values, each by itself. */
-  async setMany(entries: readonly KeyvRingkeepEntry[]): Promise<void> {
-    // Keyv hands on what this resolves with, one boolean for each entry, though its types know of nothing.
-    return (await this.#put(entries)) as unknown as undefined;
+  /** Writes many `entries`, each by itself. Resolves with whether each is known to be written. */
+  setMany(entries: readonly KeyvRingkeepEntry[]): Promise<boolean[]>;
+  /** The same for the types of Keyv 5, which know of no result for `entries`, though it hands that on. */
+  setMany(entries: readonly KeyvRingkeepEntry[]): Promise<void>;
+  async setMany(entries: readonly KeyvRingkeepEntry[]): Promise<unknown> {
+    return this.#put(entries);
   }
 
   #put(writes: readonly KeyvRingkeepEntry[]): Promise<boolean[]> {
-    const entries = this.#entries;
+    const entries = this.#entries();
     const put = async ({ key, value, ttl }: KeyvRingkeepEntry): Promise<boolean> => {
       await entries.put(key, value, livingFor(ttl));
       return true;
@@ -142,16 +162,23 @@ export class KeyvRingkeep {
   }
 
   /** Deletes `key`. Resolves with whether it was there. */
-  delete(key: string): Promise<boolean> {
-    return this.deleteMany([key]);
+  async delete(key: string): Promise<boolean> {
+    return (await this.#remove([key]))[0]!;
   }
 
   /** Deletes many `keys`, each by itself. Resolves with whether all were there. */
-  async deleteMany(keys: readonly string[]): Promise<boolean> {
-    const entries = this.#entries;
-    const options = { ifExists: true, ack: this.#options.ack === 'all' ? 'all' : 'quorum' } as const;
-    const remove = async (key: string): Promise<boolean> => (await entries.delete(key, options)).applied;
-    return (await this.#each(keys, remove, false)).every(Boolean);
+  deleteMany(keys: readonly string[]): Promise<boolean>;
+  /** As the store of a Keyv 6, it resolves with whether each of `keys` was there. */
+  deleteMany(keys: readonly string[]): Promise<boolean[]>;
+  async deleteMany(keys: readonly string[]): Promise<boolean | boolean[]> {
+    const were = await this.#remove(keys);
+    return this.#servesKeyv6 ? were : were.every(Boolean);
+  }
+
+  #remove(keys: readonly string[]): Promise<boolean[]> {
+    const entries = this.#entries();
+    const ack = this.#options.ack === 'all' ? 'all' : 'quorum';
+    return this.#each(keys, (key) => entries.delete(key, ack), false);
   }
 
   /** Resolves with whether `key` has a value. */
@@ -161,9 +188,9 @@ export class KeyvRingkeep {
 
   /** Resolves with whether `keys` have values, in their order. */
   hasMany(keys: readonly string[]): Promise<boolean[]> {
-    const entries = this.#entries;
+    const entries = this.#entries();
     const isThere = async (key: string): Promise<boolean> => {
-      const entry = await entries.getEntry(key);
+      const entry = await entries.get(key);
       // A value goes a moment after its time. Keyv checks that of those that it reads; here it sees none.
       // The clock that Keyv goes by, also where a test has replaced it.
       return entry !== undefined && (entry.expiresAt === null || entry.expiresAt > globalThis.Date.now());
@@ -173,7 +200,7 @@ export class KeyvRingkeep {
 
   /** Deletes everything of the namespace, and nothing else. What is written meanwhile may go or stay. */
   async clear(): Promise<void> {
-    const entries = this.#entries;
+    const entries = this.#keyspace;
     const keys = entries.keys();
     // All take from one scan, which the first failure ends for the others, too.
     const worker = async (): Promise<void> => {
@@ -190,8 +217,7 @@ export class KeyvRingkeep {
   async *iterator<Value>(
     namespace: string | undefined = this.#namespace,
   ): AsyncGenerator<[string, Value], void> {
-    const entries = this.#keyspaceOf(namespace) as Keyspace<Value>;
-    for await (const { key, value } of entries.scan()) yield [key, value];
+    for await (const [key, value] of this.#entries(namespace).list()) yield [key, value as Value];
   }
 
   /** Closes the client if it is the store's own. */
@@ -225,6 +251,6 @@ export class KeyvRingkeep {
   /** Tells a failure the one way or the other. */
   #failed(error: unknown): void {
     if (this.#options.throwOnErrors === true) throw error;
-    this.#events.emit('error', error as Error);
+    this.emit('error', error);
   }
 }

@@ -7,6 +7,7 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { afterAll, beforeAll, describe, expect, inject, it } from 'vitest';
+import { tryKeyvVersions } from '../support/keyv-versions.ts';
 import { INSTALL, INSTALL_MS, makeProject, ROOT, runIn } from '../support/user-project.ts';
 
 const STOP_MS = 20_000;
@@ -176,6 +177,7 @@ describe('a cluster of the installed package', () => {
       const told = JSON.parse(await run(process.execPath, ['cache.mjs', url, name]));
       expect(told, name).toEqual({ values: [{ n: 1 }, 2, null], listed: ['a', 'b'], left: false });
     }
+    await tryKeyvVersions(directory, url);
   });
 
   it('serves a level database imported by its name, whose end lets the process end', {
