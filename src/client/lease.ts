@@ -30,11 +30,16 @@ export function ignoreTrouble(error: unknown): void {
 }
 
 /**
- * A lease that this process holds, or with a fence, a lock. `await using` gives it back at the end of the block.
+ * A lease that this process holds, or with a fence, a lock. `await using` gives it back at the end of the block;
+ * that needs Node.js 24, or a compiler such as TypeScript 5.2.
  *
  * @example
- * await using lease = await db.lease('service:web:1', { address: '10.0.0.7:80' });
- * lease.signal.addEventListener('abort', () => console.warn('not registered any more', lease.signal.reason));
+ * const lease = await db.lease('service:web:1', { address: '10.0.0.7:80' });
+ * try {
+ *   lease.signal.addEventListener('abort', () => console.warn('not registered any more', lease.signal.reason));
+ * } finally {
+ *   await lease.release();
+ * }
  */
 export class Lease<F extends Fence | null = null> {
   readonly #row: HeldRow<F>;

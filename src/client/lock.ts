@@ -29,9 +29,13 @@ import { Patience } from './patience.ts';
  * A lock that this process holds: a lease with a `fence`.
  *
  * @example
- * await using lock = await db.lock('report', { ttlMs: 10_000 });
- * const { applied, fenced } = await db.put('report', 'all is well', { ifFence: lock.fence });
- * if (fenced) console.warn('somebody else writes the report by now');
+ * const lock = await db.lock('report', { ttlMs: 10_000 });
+ * try {
+ *   const { applied, fenced } = await db.put('report', 'all is well', { ifFence: lock.fence });
+ *   if (fenced) console.warn('somebody else writes the report by now');
+ * } finally {
+ *   await lock.release();
+ * }
  */
 export type Lock = Lease<Fence>;
 

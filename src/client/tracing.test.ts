@@ -351,11 +351,18 @@ describe('docs/TRACING.md', () => {
     await db.keyspace('users').get('user:1');
     await db.close();
     await errorOf(db.get('k'));
-    const ok = { 'db.operation.name': 'get', 'ringkeep.attempts': 1, 'server.address': 'r:1', ended: true };
+    const ok = {
+      'db.operation.name': 'get',
+      'ringkeep.attempts': 1,
+      'server.address': 'r',
+      'server.port': 1,
+      ended: true,
+    };
     expect(spans).toMatchObject([
       { name: 'get users', status: 'ok', ...ok },
-      { name: 'get', status: 'CLOSED', ended: true },
+      { name: 'get', status: 'CLOSED', 'error.type': 'CLOSED', ended: true },
     ]);
+    expect(Object.values(spans[1] as object)).not.toContain(null);
     expect(router.requests.map(({ traceParent }) => traceParent)).toEqual([PARENT]);
   });
 });

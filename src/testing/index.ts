@@ -15,10 +15,14 @@ import { checkOptions } from './options.ts';
  * @example
  * import { startCluster } from 'ringkeep/testing';
  *
- * await using cluster = await startCluster({ nodes: 3 });
- * const db = cluster.connect();
- * await cluster.leaderOf('a').kill();
- * await db.put('a', 1);
+ * const cluster = await startCluster({ nodes: 3 });
+ * try {
+ *   const db = cluster.connect();
+ *   await cluster.leaderOf('a').kill();
+ *   await db.put('a', 1);
+ * } finally {
+ *   await cluster.close();
+ * }
  */
 export async function startCluster(options: ClusterOptions = {}): Promise<TestCluster> {
   const origin: { stack?: string } = {};

@@ -55,7 +55,8 @@ function programOf({ code }: Example, url: string): string {
     opens || closes ? '' : 'await db.close();',
   ].join('\n');
   const { outputText } = ts.transpileModule(source, {
-    compilerOptions: { module: ts.ModuleKind.ESNext, target: ts.ScriptTarget.ES2023 },
+    // Only types go: syntax that this Node.js lacks fails as it does for who copies the example.
+    compilerOptions: { module: ts.ModuleKind.ESNext, target: ts.ScriptTarget.ESNext },
   });
   return outputText;
 }
