@@ -73,6 +73,10 @@ function livingFor(ttl: number | undefined): PutOptions {
 export class KeyvRingkeep extends EventEmitter {
   /** Keyv 5 has an `iterator` only over stores of a dialect that it knows, and asks for nothing else here. */
   readonly opts: Record<string, unknown> = { dialect: 'etcd' };
+  /** Returns the listeners of `event`. Typed as Keyv 6 wants it: the types of Node.js 20 say `Function`. */
+  declare listeners: (event: string | symbol) => (() => void)[];
+  /** Returns the listeners of `event`, with the wrappers of `once`. */
+  declare rawListeners: (event: string | symbol) => (() => void)[];
   readonly #db: RingkeepClient;
   readonly #ownsClient: boolean;
   readonly #options: KeyvRingkeepOptions;

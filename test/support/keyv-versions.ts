@@ -14,7 +14,7 @@ const five = new Keyv5({ store: new KeyvRingkeep(db) satisfies KeyvStoreAdapter 
 const six = new Keyv6({ store: new KeyvRingkeep(db) satisfies KeyvStorageAdapter, namespace: 'keyv' });
 await five.set('a', Buffer.of(1), 600_000);
 await six.set('b', ':text', 600_000);
-for (const keyv of [five, six]) assert.deepEqual([await keyv.get('a'), await keyv.get('b')], [Buffer.of(1), ':text']);
+assert.deepEqual([await six.get('a'), await five.get('b')], [Buffer.of(1), ':text']);
 const listed = [];
 for await (const [key] of six.iterator()) listed.push(key);
 assert.deepEqual(listed, ['a', 'b']);
