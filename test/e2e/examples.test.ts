@@ -43,7 +43,7 @@ function readmeExamples(): Example[] {
 /** Makes a program of an example: opens and closes the client where the example does not, points it at `url`. */
 function programOf({ code }: Example, url: string): string {
   const opens = /\bconnect\(/.test(code);
-  const closes = /\bdb\.close\(/.test(code);
+  const closes = /\b(?:db|cluster)\.close\(/.test(code);
   const source = [
     code.includes("from 'ringkeep'") ? '' : PRELUDE,
     opens ? '' : `const db = connect('${url}');`,
