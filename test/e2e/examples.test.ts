@@ -43,7 +43,7 @@ function readmeExamples(): Example[] {
 /** Makes a program of an example: opens and closes the client where the example does not, points it at `url`. */
 function programOf({ code }: Example, url: string): string {
   const opens = /\bconnect\(/.test(code);
-  const closes = /\bdb\.close\(/.test(code);
+  const closes = /\b(?:db|cluster)\.close\(/.test(code);
   const source = [
     code.includes("from 'ringkeep'") ? '' : PRELUDE,
     opens ? '' : `const db = connect('${url}');`,
@@ -55,7 +55,8 @@ function programOf({ code }: Example, url: string): string {
     opens || closes ? '' : 'await db.close();',
   ].join('\n');
   const { outputText } = ts.transpileModule(source, {
-    compilerOptions: { module: ts.ModuleKind.ESNext, target: ts.ScriptTarget.ES2023 },
+    // Only types go: syntax that this Node.js lacks fails as it does for who copies the example.
+    compilerOptions: { module: ts.ModuleKind.ESNext, target: ts.ScriptTarget.ESNext },
   });
   return outputText;
 }
