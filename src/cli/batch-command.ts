@@ -11,6 +11,7 @@ import { RingkeepError } from '../common/errors.ts';
 import { savedText } from '../common/saved-text.ts';
 import { toJson } from '../common/text.ts';
 import { type ClusterOptions, withClient, withCluster, withKeyspace } from './common-options.ts';
+import { requireFile } from './files.ts';
 import { compact, parseExact, sourceOf } from './json-source.ts';
 import { ackOption, ackOptions, durable, idempotencyOption } from './key-commands.ts';
 import { EXIT, note, print } from './output.ts';
@@ -66,6 +67,7 @@ async function show(operations: readonly BatchOperation[], receipt: BatchReceipt
 }
 
 async function batch(file: string, flags: BatchFlags): Promise<number> {
+  if (file !== '-') requireFile(file);
   const operations = operationsOf(file === '-' ? await buffer(process.stdin) : await readFile(file));
   return withClient(
     flags,

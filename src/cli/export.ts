@@ -3,13 +3,14 @@
  * linearizable read; all of them together are no snapshot.
  * INVARIANT: a file has its name only once it is complete.
  */
-import { createWriteStream } from 'node:fs';
+import { createWriteStream, existsSync } from 'node:fs';
 import { rename, rm, stat } from 'node:fs/promises';
 import { finished } from 'node:stream/promises';
 import type { Command } from 'commander';
 import type { RingkeepClient, ScanRow } from '../client/index.ts';
 import { type ClusterOptions, withClient, withCluster, withKeyspace } from './common-options.ts';
 import { type Row, rowLine, valueLine } from './export-row.ts';
+import { requireWritable } from './files.ts';
 import { EXIT, note, write } from './output.ts';
 
 interface ExportFlags extends ClusterOptions {
@@ -72,6 +73,8 @@ async function writeFileWhole(path: string, pieces: AsyncIterable<string>): Prom
 }
 
 async function runExport(file: string, flags: ExportFlags): Promise<void> {
+  // Of a file that is there, only the folder has to be writable.
+  if (file !== '-' && !existsSync(file)) requireWritable(file);
   await withClient(flags, async (client) => {
     let rows = 0;
     const counted = async function* () {

@@ -1,56 +1,38 @@
 /**
- * Where the entries of one namespace lie. Keyv 5 puts `NAMESPACE:` before its keys and Keyv 6 does not: the prefix is taken
- * off, so that both have the same entries. The value says that, since Keyv 5 wants it back in a listing, unless it was told
- * to use none, which a store never hears of.
- * INVARIANT: an entry that lies under its whole key, as 0.1.0 wrote all, counts first. Writes and deletes remove it.
+ * Where the entries of one namespace lie. Keyv 5 puts `NAMESPACE:` before its keys and Keyv 6 does not: for that one the store puts it
+ * on and takes it off, so that both have the same entries.
+ * INVARIANT: an entry without the prefix, as 0.1.0 wrote those of Keyv 6, counts first. Writes and deletes remove it.
  */
-import type { Keyspace, PutOptions } from '../client/index.ts';
-
-/** A value whose key has lost its prefix. */
-interface Shortened {
-  readonly keyv5: unknown;
-}
-
-function isShortened(stored: unknown): stored is Shortened {
-  return typeof stored === 'object' && stored !== null && 'keyv5' in stored;
-}
+import type { Entry, Keyspace, PutOptions } from '../client/index.ts';
 
 export class Entries {
   readonly #keyspace: Keyspace;
   readonly #prefix: string;
 
-  /** `prefix`: what is taken off keys; empty: they lie as they are given. */
+  /** `prefix`: what is put before keys; empty: they lie as they are given. */
   constructor(keyspace: Keyspace, prefix: string) {
     this.#keyspace = keyspace;
     this.#prefix = prefix;
   }
 
-  /** The whole key, and the one without the prefix, unless that is empty or could be the whole key of another. */
-  #placesOf(key: string): string[] {
-    const short = key.slice(this.#prefix.length);
-    return key.startsWith(this.#prefix) && short !== '' && !short.startsWith(this.#prefix)
-      ? [key, short]
-      : [key];
+  /** Where it is written, and the bare key unless that is the place of another. */
+  #placesOf(key: string): [string, ...string[]] {
+    return key === '' || key.startsWith(this.#prefix) ? [this.#prefix + key] : [this.#prefix + key, key];
   }
 
-  async get(key: string): Promise<{ value: unknown; expiresAt: number | null } | undefined> {
-    const [whole, short] = await Promise.all(this.#placesOf(key).map((at) => this.#keyspace.getEntry(at)));
-    const entry = whole ?? short;
-    return entry !== undefined && isShortened(entry.value) ? { ...entry, value: entry.value.keyv5 } : entry;
+  async get(key: string): Promise<Entry | undefined> {
+    const [entry, bare] = await Promise.all(this.#placesOf(key).map((at) => this.#keyspace.getEntry(at)));
+    return bare ?? entry;
   }
 
   async put(key: string, value: unknown, options: PutOptions): Promise<void> {
-    const [, short] = this.#placesOf(key);
-    if (short === undefined) {
-      await this.#keyspace.put(key, value, options);
-      return;
-    }
+    const [place, bare] = this.#placesOf(key);
     // As a rule there is none, and to look costs less than a delete, which goes through the log.
-    const [whole] = await Promise.all([
-      this.#keyspace.getEntry(key, { read: 'linearizable' }),
-      this.#keyspace.put(short, { keyv5: value } satisfies Shortened, options),
+    const [older] = await Promise.all([
+      bare === undefined ? undefined : this.#keyspace.getEntry(bare),
+      this.#keyspace.put(place, value, options),
     ]);
-    if (whole !== undefined) await this.#keyspace.delete(key);
+    if (older !== undefined) await this.#keyspace.delete(key);
   }
 
   /** Resolves with whether it was there. */
@@ -62,16 +44,15 @@ export class Entries {
   /** Yields each key once, with its value. */
   async *list(): AsyncGenerator<[string, unknown], void> {
     const prefix = this.#prefix;
-    const whole = new Set<string>();
-    if (prefix !== '') {
-      for await (const { key, value } of this.#keyspace.scan(prefix)) {
-        whole.add(key);
+    const bare = new Set<string>();
+    // The prefix ends in a colon, which a semicolon follows.
+    for (const outside of prefix === '' ? [] : [{ lt: prefix }, { gte: `${prefix.slice(0, -1)};` }]) {
+      for await (const { key, value } of this.#keyspace.scan('', outside)) {
+        bare.add(prefix + key);
         yield [key, value];
       }
     }
-    for await (const { key, value } of this.#keyspace.scan()) {
-      const entry: [string, unknown] = isShortened(value) ? [prefix + key, value.keyv5] : [key, value];
-      if (!whole.has(entry[0])) yield entry;
-    }
+    for await (const { key, value } of this.#keyspace.scan(prefix))
+      if (!bare.has(key)) yield [key.slice(prefix.length), value];
   }
 }

@@ -25,11 +25,6 @@ export interface KeyvRingkeepOptions {
   readonly ack?: Ack;
   /** Calls that fail reject; default: they emit `error` and tell that nothing was found or done. */
   readonly throwOnErrors?: boolean;
-  /**
-   * Keys of Keyv 5 are stored with the `NAMESPACE:` that it puts before them, where Ringkeep 0.1.0 looks for them; default:
-   * without, where Keyv 6 does. All stores of a namespace need the same.
-   */
-  readonly keepPrefix?: boolean;
 }
 
 /** One write of `setMany`. */
@@ -42,7 +37,7 @@ export interface KeyvRingkeepEntry {
   readonly ttl?: number | undefined;
 }
 
-const OPTION_NAMES: ReadonlySet<string> = new Set(['keyspace', 'ack', 'throwOnErrors', 'keepPrefix']);
+const OPTION_NAMES: ReadonlySet<string> = new Set(['keyspace', 'ack', 'throwOnErrors']);
 /** Deletes of one `clear` that are open at once. */
 const CLEAR_OPEN_MAX = 256;
 
@@ -128,8 +123,7 @@ export class KeyvRingkeep extends EventEmitter {
 
   #entries(namespace = this.#namespace): Entries {
     const keyspace = namespace === this.#namespace ? this.#keyspace : this.#keyspaceOf(namespace);
-    const asGiven = !namespace || this.#servesKeyv6 || this.#options.keepPrefix === true;
-    return new Entries(keyspace, asGiven ? '' : `${namespace}:`);
+    return new Entries(keyspace, namespace && this.#servesKeyv6 ? `${namespace}:` : '');
   }
 
   /** Resolves with the value of `key`, `undefined` if it is absent. */

@@ -182,7 +182,7 @@ function requireOwn(disk: Disk, found: FormatFields | null, nodeId: string, clus
       const names = foreign.slice(0, 3).join(', ');
       throw new RingkeepError(
         'WRONG_NODE',
-        `the directory has no ${FORMAT_NAME} but is not empty (${names})`,
+        `the directory has no ${FORMAT_NAME} but is not empty (${names}); give --data a new or empty one`,
       );
     }
   } else {

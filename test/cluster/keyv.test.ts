@@ -78,30 +78,34 @@ async function listOf(keyv: Keyv): Promise<unknown[]> {
   return listed.sort();
 }
 
-describe("Keyv 5's prefix", () => {
-  it('is found, listed, replaced, deleted and cleared where 0.1.0 has stored it', async () => {
-    const [keyv, rows] = [openKeyv('old'), db.keyspace('keyv:old')];
-    await keyv.set('d', 'written before');
-    for (const key of 'abcd') await rows.put(`old:${key}`, '{"value":1}');
-    expect([await keyv.get('a'), await keyv.has('a'), await keyv.get('d')]).toEqual([1, true, 1]);
-    await keyv.set('a', 2, 60_000);
-    expect(await rows.get('old:a')).toBeUndefined();
-    expect(await listOf(keyv)).toEqual(Object.entries({ a: 2, b: 1, c: 1, d: 1 }));
-    expect(await keyv.deleteMany(['b', 'd'])).toBe(true);
-    expect(await keyv.getMany([...'abcd'])).toEqual([2, undefined, 1, undefined]);
-    await keyv.clear();
-    expect(await rows.count()).toBe(0);
-  });
+/** What Keyv 6 does with its store; test/release has the package itself. */
+function storeOfKeyv6(namespace: string): KeyvRingkeep {
+  const store = new KeyvRingkeep(db);
+  void store.capabilities;
+  store.namespace = namespace;
+  return store;
+}
 
-  it('is taken off, though not off keys of Keyv 6 that only look like it', async () => {
+describe("Keyv 5's prefix", () => {
+  it('is stored, and taken off for Keyv 6, though not off its keys that only look like it', async () => {
     await openKeyv('both').set('a', 1);
-    const six = new KeyvRingkeep(db);
-    // What Keyv 6 does with its store; test/release has the package itself.
-    void six.capabilities;
-    six.namespace = 'both';
+    expect(await db.keyspace('keyv:both').get('both:a')).toBe('{"value":1}');
+    const six = storeOfKeyv6('both');
     await six.set('both:a', 'another');
     expect(await six.getMany(['a', 'both:a'])).toEqual(['{"value":1}', 'another']);
     expect(await six.deleteMany(['a', 'absent', 'both:a'])).toEqual([true, false, true]);
+  });
+
+  it('is not needed on what 0.1.0 has stored for Keyv 6', async () => {
+    const six = storeOfKeyv6('old');
+    await six.set('z', 'written before');
+    for (const key of 'abz') await db.keyspace('keyv:old').put(key, 1);
+    await six.set('a', 2);
+    const listed = [];
+    for await (const entry of six.iterator()) listed.push(entry);
+    expect(listed.sort()).toEqual(Object.entries({ a: 2, b: 1, z: 1 }));
+    expect(await six.delete('z')).toBe(true);
+    expect(await six.getMany([...'abz'])).toEqual([2, 1, undefined]);
   });
 
   it('is not added for a Keyv that uses none', async () => {
@@ -109,10 +113,5 @@ describe("Keyv 5's prefix", () => {
     const entries = Object.entries({ a: 1, 'bare:': 2, 'bare:b': 3, 'bare:bare:b': 4 });
     for (const [key, value] of entries) await keyv.set(key, value);
     expect(await listOf(keyv)).toEqual(entries);
-  });
-
-  it('stays with keepPrefix', async () => {
-    await new Keyv({ store: new KeyvRingkeep(db, { keepPrefix: true }), namespace: 'stay' }).set('a', 1);
-    expect(await db.keyspace('keyv:stay').get('stay:a')).toBe('{"value":1}');
   });
 });
