@@ -97,7 +97,7 @@ function postpone(operation: Operation, error: RingkeepError, context: AttemptCo
   // A change of leader or connection may end the wait; for everything else, waiting past the deadline is
   // pointless.
   const wakeable = curedByRouting(error.code);
-  if (!wakeable && now + delayMs >= operation.spec.deadline) {
+  if (!wakeable && now + delayMs >= operation.deadline) {
     return { kind: 'end', error: deadlineError(operation, null) };
   }
   return { kind: 'later', delayMs, wakeable };

@@ -42,6 +42,7 @@ import {
   type ResolvedOptions,
   resolveOptions,
   type TouchOptions,
+  type WriteOptions,
 } from './options.ts';
 import { type PageOptions, scanPages } from './pages.ts';
 import type { ReadView } from './read-view.ts';
@@ -95,6 +96,7 @@ export class RingkeepClient {
         connectTimeoutMs,
         operationsMax,
         operationBytesMax,
+        waitingBytesMax: options.waitingBytesMax,
         valueBytesMax: VALUE_BYTES_CEILING,
       },
       (host) => (mode === 'routed' ? new RoutedRoutes(host, endpoints) : new DirectRoutes(host, endpoints)),
@@ -151,6 +153,16 @@ export class RingkeepClient {
   /** Writes many entries of the default keyspace, with a result for each; see {@link Keyspace.putMany}. */
   putMany(entries: Iterable<readonly [Key, unknown]>, options?: LivingOptions): Promise<PutResult[]> {
     return this.#default.putMany(entries, options);
+  }
+
+  /** Deletes many keys of the default keyspace, with a result for each; see {@link Keyspace.deleteMany}. */
+  deleteMany(keys: Iterable<Key>, options?: WriteOptions): Promise<PutResult[]> {
+    return this.#default.deleteMany(keys, options);
+  }
+
+  /** Deletes the keys of the default keyspace that begin with `prefix`; see {@link Keyspace.clear}. */
+  clear(prefix: Key, options?: WriteOptions): Promise<number> {
+    return this.#default.clear(prefix, options);
   }
 
   /** Writes several keys of the default keyspace at once; see {@link Keyspace.batch}. */
@@ -285,6 +297,11 @@ export class RingkeepClient {
   async partitions(): Promise<number> {
     if (this.#engine.cluster.partitions === 0) await this.ready();
     return this.#engine.cluster.partitions;
+  }
+
+  /** @internal That of the default keyspace. */
+  get context(): KeyspaceContext {
+    return this.#default.context;
   }
 
   /** @internal Whether a write has not ended yet. */

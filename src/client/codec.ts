@@ -15,9 +15,12 @@
  * a small bigint as a number): what would silently become something else is refused before it is packed.
  * INVARIANT: encoded bytes share no memory with the caller's value or with an encoder's buffer.
  */
+
+import { isUint8Array } from 'node:util/types';
 import { Packr } from 'msgpackr';
 import { assert, RingkeepError } from '../common/errors.ts';
 import { CODEC_COUNTER, narrow, parseCounter } from '../common/text.ts';
+import { copyBytes, inOwnRealm, isBytesOrDate, isForeign, isPlain } from './realms.ts';
 
 /** Codecs by name. `msgpack` is the default. */
 export type CodecName = 'msgpack' | 'json' | 'string' | 'bytes';
@@ -64,8 +67,8 @@ export function encodeValue(codec: CodecName, value: unknown): Uint8Array {
   if (value === undefined) throw unencodable(codec, 'undefined cannot be stored; delete the key instead');
   switch (codec) {
     case 'bytes':
-      if (!(value instanceof Uint8Array)) throw unencodable(codec, 'the value is not a Uint8Array');
-      return Uint8Array.prototype.slice.call(value);
+      if (!isUint8Array(value)) throw unencodable(codec, 'the value is not a Uint8Array');
+      return copyBytes(value);
     case 'string':
       if (typeof value !== 'string') throw unencodable(codec, 'the value is not a string');
       if (LONE_SURROGATE.test(value)) throw unencodable(codec, 'the value is not well-formed text');
@@ -87,10 +90,9 @@ function isWellFormed(text: string): boolean {
   return (text as string & { isWellFormed(): boolean }).isWellFormed();
 }
 
-/** Returns whether an object is written with braces, in this realm or in another one (a vm context, a test runner). */
-function isPlain(prototype: object | null): boolean {
-  if (prototype === Object.prototype || prototype === null) return true;
-  return Object.getPrototypeOf(prototype) === null && Object.hasOwn(prototype, 'isPrototypeOf');
+/** What else a search for offences has met. */
+interface Met {
+  anotherRealm: boolean;
 }
 
 function inside(key: string, offence: Offence): Offence {
@@ -98,7 +100,7 @@ function inside(key: string, offence: Offence): Offence {
 }
 
 /** Returns the first part of `value` that would be read back as something else, or null if all of it is kept. */
-function findOffence(value: unknown): Offence | null {
+function findOffence(value: unknown, met: Met): Offence | null {
   switch (typeof value) {
     case 'string':
       return isWellFormed(value) ? null : { what: 'text with a lone surrogate', path: '' };
@@ -106,35 +108,32 @@ function findOffence(value: unknown): Offence | null {
     case 'symbol':
       return { what: `a ${typeof value}`, path: '' };
     case 'object':
-      return value === null ? null : findOffenceInObject(value);
+      return value === null ? null : findOffenceInObject(value, met);
     default:
       return null;
   }
 }
 
-function findOffenceInObject(value: object): Offence | null {
+function findOffenceInObject(value: object, met: Met): Offence | null {
   if (Array.isArray(value)) {
     for (let index = 0; index < value.length; index++) {
-      const offence = findOffence(value[index]);
+      const offence = findOffence(value[index], met);
       if (offence !== null) return inside(`[${index}]`, offence);
     }
     return null;
   }
   const prototype = Object.getPrototypeOf(value) as object | null;
   if (!isPlain(prototype)) {
-    // Two classes while a test has fake timers.
-    if (
-      prototype === Date.prototype ||
-      prototype === globalThis.Date.prototype ||
-      value instanceof Uint8Array
-    )
+    if (isBytesOrDate(value)) {
+      met.anotherRealm ||= isForeign(value);
       return null;
+    }
     const name = (value.constructor as { name?: unknown } | undefined)?.name;
     return { what: `an object of class ${String(name || 'without a name')}`, path: '' };
   }
   for (const key of Object.keys(value)) {
     const offence = isWellFormed(key)
-      ? findOffence((value as Record<string, unknown>)[key])
+      ? findOffence((value as Record<string, unknown>)[key], met)
       : { what: 'a name with a lone surrogate', path: '' };
     if (offence !== null)
       return inside(/^[\p{L}_$][\p{L}\d_$]*$/u.test(key) ? `.${key}` : `[${JSON.stringify(key)}]`, offence);
@@ -143,12 +142,13 @@ function findOffenceInObject(value: object): Offence | null {
 }
 
 function pack(value: unknown): Uint8Array {
-  const offence = findOffence(value);
+  const met = { anotherRealm: false };
+  const offence = findOffence(value, met);
   if (offence !== null) {
     throw unencodable('msgpack', `${offence.what} cannot be stored (at value${offence.path})`);
   }
   // Packed output is a view on a shared slab; `Buffer.from` copies it.
-  return Buffer.from(packr.pack(value));
+  return Buffer.from(packr.pack(met.anotherRealm ? inOwnRealm(value) : value));
 }
 
 function encodeStructure(codec: 'json' | 'msgpack', value: unknown): Uint8Array {

@@ -17,6 +17,8 @@ export interface EngineOptions {
   readonly connectTimeoutMs: number;
   readonly operationsMax: number;
   readonly operationBytesMax: number;
+  /** 0 or absent: nothing waits for its turn. */
+  readonly waitingBytesMax?: number;
   readonly valueBytesMax: number;
   /** Default: the process's. */
   readonly clock?: Clock;

@@ -2,18 +2,16 @@
  * Moves operations from their call to their end: admission, route, sequence, attempt, retry, deadline, abort.
  * One coarse sweep serves every time limit; it runs only while something is open, so an idle client keeps no
  * process alive. The rules of retries and outcomes are attempts.ts, the ways to the cluster are routed.ts and
- * direct.ts.
+ * direct.ts; who begins, waits or is refused is admission.ts.
  * INVARIANT: every submitted operation ends exactly once, at the latest one sweep after its deadline.
- * INVARIANT: open operations and their bytes are bounded; what is beyond is refused before anything is sent
- * (G9).
  */
 import { type Clock, every, systemClock } from '../common/clock.ts';
 import { assert, type ErrorCode, RingkeepError } from '../common/errors.ts';
 import { describe, fromFailure } from '../common/failure.ts';
 import { partitionOf } from '../common/hash.ts';
-import { OVERLOADED_RETRY_AFTER_MS } from '../common/limits.ts';
 import { makeHello } from '../common/wire/handshake.ts';
 import type { Reply } from '../common/wire/messages.ts';
+import { Admission } from './admission.ts';
 import * as attempts from './attempts.ts';
 import { ClusterFacts } from './cluster-facts.ts';
 import type { EngineOptions } from './engine-options.ts';
@@ -22,7 +20,7 @@ import { Hedging, isOverdue, isSlow } from './hedging.ts';
 import { Link, type LinkOwner, type LinkSink, type Transport } from './link.ts';
 import { collectRows, Operation, type OperationSpec, resultOf } from './operation.ts';
 import { ReadyWaiters } from './ready-waiters.ts';
-import { attemptTimeMs, RetryBudget } from './retry-policy.ts';
+import { attemptTimeMs, RetryBudget, retryClass } from './retry-policy.ts';
 import type { Routes, RoutesHost } from './routes.ts';
 import { SaltedGets } from './salted-gets.ts';
 import { SequenceWindows } from './sequence-windows.ts';
@@ -54,10 +52,9 @@ export class Engine implements RoutesHost, LinkSink {
   readonly #budget: RetryBudget;
   readonly #windows: SequenceWindows;
   readonly #hedging = new Hedging();
-  readonly #open = new Set<Operation>();
+  readonly #admission: Admission;
   readonly #parked = new Set<Operation>();
   readonly #links = new Set<Link>();
-  #bytes = 0;
   #sweeping: (() => void) | null = null;
   readonly #ready = new ReadyWaiters();
   #closing = false;
@@ -75,12 +72,19 @@ export class Engine implements RoutesHost, LinkSink {
     this.connectTimeoutMs = options.connectTimeoutMs;
     this.cluster = new ClusterFacts(options.valueBytesMax);
     this.#budget = new RetryBudget(options.retry);
+    this.#admission = new Admission(options, {
+      partitions: () => this.cluster.partitions,
+      isWhole: (operation) => this.#windows.isWhole(operation),
+      begin: (operation, now) => this.#begin(operation, now),
+      expire: (operation) => this.#expire(operation),
+      cancel: (operation) => this.#cancel(operation),
+    });
     this.#routes = routes(this);
   }
 
   /** Operations that have not ended. */
   get open(): ReadonlySet<Operation> {
-    return this.#open;
+    return new Set([...this.#admission.underWay, ...this.#admission.backlog.waiting()]);
   }
 
   // ------------------------------------------------------------ from the caller
@@ -102,7 +106,6 @@ export class Engine implements RoutesHost, LinkSink {
 
   /** Starts an operation whose `resolve` and `reject` are set; one of them is called once. */
   start(operation: Operation): void {
-    const { signal } = operation.spec;
     const refusal = this.#refusal(operation);
     if (refusal !== null) {
       operation.state = 'ended';
@@ -110,31 +113,25 @@ export class Engine implements RoutesHost, LinkSink {
       return;
     }
     if (this.recorder !== null) operation.calledAt = this.recorder.clock();
-    this.#open.add(operation);
-    this.#bytes += operation.bytes;
+    this.#startSweep();
+    this.#admission.add(operation, this.now());
+  }
+
+  #begin(operation: Operation, now: number): void {
     this.#budget.earn();
     if (operation.isAnywhere) this.#hedging.earn();
-    if (signal !== null) this.#listen(operation, signal);
-    this.#startSweep();
-    this.#dispatch(operation, this.now());
+    this.#dispatch(operation, now);
   }
 
   #refusal(operation: Operation): RingkeepError | null {
     if (this.#closing) return new RingkeepError('CLOSED', 'the client is closed');
     if (operation.spec.signal?.aborted) return attempts.cancelledError(operation);
-    const { operationsMax, operationBytesMax } = this.#options;
-    const fits = this.#open.size < operationsMax && this.#bytes + operation.bytes <= operationBytesMax;
-    if (fits || this.#open.size === 0) return null;
-    const text = `${this.#open.size} operations with ${this.#bytes} bytes are open in this client`;
-    return new RingkeepError('OVERLOADED', text, 'not_applied', { retryAfterMs: OVERLOADED_RETRY_AFTER_MS });
+    return this.#admission.refusal(operation);
   }
 
-  #listen(operation: Operation, signal: AbortSignal): void {
-    operation.onAbort = () => {
-      this.#withdraw(operation);
-      this.#fail(operation, attempts.cancelledError(operation));
-    };
-    signal.addEventListener('abort', operation.onAbort, { once: true });
+  #cancel(operation: Operation): void {
+    this.#withdraw(operation);
+    this.#fail(operation, attempts.cancelledError(operation));
   }
 
   /** Resolves when operations can be sent; rejects with what prevents it, at the latest at `deadline`. */
@@ -148,7 +145,7 @@ export class Engine implements RoutesHost, LinkSink {
   /** Takes no new operations, waits for the open ones to end, then ends all connections. Never rejects. */
   close(): Promise<void> {
     this.#closing = true;
-    if (this.#open.size === 0) this.destroy();
+    if (this.#admission.isEmpty) this.destroy();
     return new Promise((resolve) => {
       if (this.#destroyed && this.#links.size === 0) resolve();
       else this.#closed.push(resolve);
@@ -160,7 +157,7 @@ export class Engine implements RoutesHost, LinkSink {
     if (this.#destroyed) return;
     this.#closing = true;
     this.#destroyed = true;
-    for (const operation of this.#open) {
+    for (const operation of this.open) {
       this.#withdraw(operation);
       this.#fail(
         operation,
@@ -214,7 +211,7 @@ export class Engine implements RoutesHost, LinkSink {
   }
 
   moved(leaders: ReadonlyMap<number, string>): void {
-    for (const operation of [...this.#open]) {
+    for (const operation of [...this.#admission.underWay]) {
       const leader = leaders.get(operation.askedPartition);
       const isThere = operation.state === 'sent' || operation.state === 'queued';
       const isLeft =
@@ -226,7 +223,7 @@ export class Engine implements RoutesHost, LinkSink {
 
   fatal(error: RingkeepError): void {
     this.#ready.rejectAll(error);
-    for (const operation of [...this.#parked]) {
+    for (const operation of [...this.#parked, ...this.#admission.backlog.waiting()]) {
       if (operation.state !== 'parked') continue;
       this.#fail(operation, attempts.restate(operation, error.code, describe(error), error));
     }
@@ -236,7 +233,7 @@ export class Engine implements RoutesHost, LinkSink {
 
   sending(operation: Operation): number {
     const now = this.now();
-    const remainingMs = operation.spec.deadline - now;
+    const remainingMs = operation.deadline - now;
     const whole = operation.isWhole || operation.range !== null;
     const attemptMs = attemptTimeMs(this.#options.retry, remainingMs, whole);
     operation.attemptDeadline = now + attemptMs;
@@ -250,10 +247,7 @@ export class Engine implements RoutesHost, LinkSink {
   answered(asked: Operation, reply: Reply): void {
     if (reply.rows) collectRows(asked, reply);
     if (!reply.end) return;
-    if (reply.failure) {
-      this.failed(asked, fromFailure(reply.failure));
-      return;
-    }
+    if (reply.failure) return this.failed(asked, fromFailure(reply.failure));
     const operation = asked.hedgeOf ?? asked;
     if (operation !== asked) {
       this.#withdraw(operation);
@@ -267,11 +261,12 @@ export class Engine implements RoutesHost, LinkSink {
     } catch (error) {
       assert(error instanceof RingkeepError, `reading an answer threw ${String(error)}`);
       this.#fail(operation, attempts.restate(operation, error.code, describe(error), error, error.outcome));
-      return;
+      return this.#admission.answered(operation, this.now);
     }
     this.#end(operation);
     this.recorder?.succeeded(operation, result, reply);
     operation.resolve(result);
+    this.#admission.answered(operation, this.now);
   }
 
   /** Takes from an answer what later operations go by. `asked` is the attempt that was answered. */
@@ -317,6 +312,7 @@ export class Engine implements RoutesHost, LinkSink {
     switch (verdict.kind) {
       case 'end':
         this.#fail(operation, verdict.error);
+        if (retryClass(error.code) === 'never') this.#admission.answered(operation, this.now);
         break;
       case 'renew':
         this.#windows.renew(operation);
@@ -425,15 +421,10 @@ export class Engine implements RoutesHost, LinkSink {
     this.#dropHedge(operation);
     operation.state = 'ended';
     operation.link = null;
-    this.#open.delete(operation);
+    this.#admission.remove(operation);
     this.#parked.delete(operation);
-    this.#bytes -= operation.bytes;
-    if (operation.onAbort !== null) {
-      operation.spec.signal!.removeEventListener('abort', operation.onAbort);
-      operation.onAbort = null;
-    }
     if (operation.isDeduplicated) this.#releaseSequence(operation);
-    if (this.#closing && this.#open.size === 0) setImmediate(() => this.destroy());
+    if (this.#closing && this.#admission.isEmpty) setImmediate(() => this.destroy());
   }
 
   #releaseSequence(operation: Operation): void {
@@ -457,8 +448,9 @@ export class Engine implements RoutesHost, LinkSink {
 
   #sweep(): void {
     const now = this.now();
-    for (const operation of this.#open) {
-      if (now >= operation.spec.deadline) this.#expire(operation);
+    this.#admission.sweep(now);
+    for (const operation of this.#admission.underWay) {
+      if (now >= operation.deadline) this.#expire(operation);
       else if (operation.state === 'sent' && now >= operation.attemptDeadline)
         this.#abandonAttempt(operation, 'DEADLINE_EXCEEDED', 'no answer to this attempt');
       else if (operation.state === 'parked' && now >= operation.wakeAt) this.#dispatch(operation, now);
@@ -470,7 +462,7 @@ export class Engine implements RoutesHost, LinkSink {
       this.#routes.ready(now);
       this.#ready.expire(now, this.#routes.trouble());
     }
-    if (this.#open.size === 0 && this.#ready.size === 0) this.#stopSweep();
+    if (this.#admission.isEmpty && this.#ready.size === 0) this.#stopSweep();
   }
 
   #expire(operation: Operation): void {

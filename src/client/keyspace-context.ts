@@ -12,7 +12,7 @@ import type { WatchTurns } from './watch-turns.ts';
 /** A key as its caller writes it; text is UTF-8. */
 export type Key = string | Uint8Array;
 
-/** What became of one entry of `putMany`, whose `key` is as it was given: if `ok` its `receipt`, else its `error`. */
+/** What became of one entry of `putMany` or key of `deleteMany`, whose `key` is as it was given: if `ok` its `receipt`, else its `error`. */
 export type PutResult =
   | { readonly key: Key; readonly ok: true; readonly receipt: Receipt }
   | { readonly key: Key; readonly ok: false; readonly error: RingkeepError };

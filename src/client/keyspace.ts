@@ -5,11 +5,11 @@
 import { RingkeepError } from '../common/errors.ts';
 import { CODEC_TAG_MAX } from '../common/limits.ts';
 import type { BatchOperation, BatchReceipt } from './batch.ts';
+import * as bulk from './bulk.ts';
 import { CODEC_TAGS, encodeValue } from './codec.ts';
 import { type Key, type KeyspaceContext, type PutResult, refused } from './keyspace-context.ts';
 import type { Lease } from './lease.ts';
 import { type Lock, takeLease, takeLock, tryLock } from './lock.ts';
-import { inTurn } from './many.ts';
 import type { CacheFigures } from './near-cache.ts';
 import type { CounterReceipt, Entry, OperationSpec, Receipt } from './operation.ts';
 import {
@@ -25,9 +25,9 @@ import {
   LIVING_NAMES,
   type LivingOptions,
   type PutOptions,
-  READ_NAMES,
   type ReadOptions,
   type TouchOptions,
+  type WriteOptions,
 } from './options.ts';
 import { rangeOf } from './range.ts';
 import { ReadView } from './read-view.ts';
@@ -221,14 +221,8 @@ export class Keyspace<T = unknown> {
    * @example
    * const [ada, alan] = await db.getMany(['user:1', 'user:2']);
    */
-  async getMany(keys: Iterable<Key>, options: ReadOptions = NO_OPTIONS): Promise<(T | undefined)[]> {
-    const list = [...keys];
-    const fixed = this.#specs.fixedTime('getMany', options, READ_NAMES);
-    const values = new Array<T | undefined>(list.length);
-    await inTurn(list.length, async (index) => {
-      values[index] = await this.get(list[index]!, fixed());
-    });
-    return values;
+  getMany(keys: Iterable<Key>, options: ReadOptions = NO_OPTIONS): Promise<(T | undefined)[]> {
+    return bulk.getMany(this, keys, options);
   }
 
   /**
@@ -240,23 +234,33 @@ export class Keyspace<T = unknown> {
    * const results = await db.putMany([['user:1', ada], ['user:2', alan]]);
    * const failed = results.filter((result) => !result.ok);
    */
-  async putMany(
-    entries: Iterable<readonly [Key, T]>,
-    options: LivingOptions = NO_OPTIONS,
-  ): Promise<PutResult[]> {
-    const list = [...entries];
-    const fixed = this.#specs.fixedTime('putMany', options, LIVING_NAMES);
-    const results = new Array<PutResult>(list.length);
-    await inTurn(list.length, async (index) => {
-      const [key, value] = list[index]!;
-      try {
-        results[index] = { key, ok: true, receipt: await this.put(key, value, fixed()) };
-      } catch (error) {
-        if (!(error instanceof RingkeepError)) throw error;
-        results[index] = { key, ok: false, error };
-      }
-    });
-    return results;
+  putMany(entries: Iterable<readonly [Key, T]>, options: LivingOptions = NO_OPTIONS): Promise<PutResult[]> {
+    return bulk.putMany(this, entries, options);
+  }
+
+  /**
+   * Deletes many keys and resolves with one result per key, in their order, also for those that were absent. As with `putMany`, a failed
+   * one is a result, never a rejection, and there is no transaction around them.
+   *
+   * @example
+   * const results = await db.deleteMany(['user:1', 'user:2']);
+   * const failed = results.filter((result) => !result.ok);
+   */
+  deleteMany(keys: Iterable<Key>, options: WriteOptions = NO_OPTIONS): Promise<PutResult[]> {
+    return bulk.deleteMany(this, keys, options);
+  }
+
+  /**
+   * Deletes the keys that begin with `prefix`, each by itself, and resolves with how many. `''` is all of the keyspace; `undefined` is refused.
+   * What is written meanwhile may go or stay. `timeoutMs` is the time of each page and each delete.
+   *
+   * Rejects with the first error, as `delete` does; its outcome is `unknown` if a part may be gone. It can be called again.
+   *
+   * @example
+   * const deleted = await db.clear('draft:');
+   */
+  clear(prefix: Key, options: WriteOptions = NO_OPTIONS): Promise<number> {
+    return bulk.clear(this, prefix, options);
   }
 
   /**

@@ -5,6 +5,7 @@
  * INVARIANT: `maybeApplied` never goes back to false, unless the write starts over elsewhere; a write ends as not_applied only while it is
  * false (G5).
  */
+
 import { type Outcome, RingkeepError } from '../common/errors.ts';
 import { nodeOfView } from '../common/read-view-id.ts';
 import { LINEARIZABLE_GET } from '../common/reads.ts';
@@ -22,6 +23,7 @@ import type {
   ScanOperation,
   WatchOperation,
 } from '../common/wire/messages.ts';
+import type { Lane } from './backlog.ts';
 import { batchResults } from './batch.ts';
 import { decodeValue } from './codec.ts';
 import { fencedReceipt } from './fence.ts';
@@ -46,7 +48,7 @@ export type Shape =
   | 'stored';
 
 /**
- * Where an operation is: `parked` waits for a route or for `wakeAt`, `window` for a sequence, `queued` for
+ * Where an operation is: `parked` waits for its turn, a route or for `wakeAt`, `window` for a sequence, `queued` for
  * credit on a link, `sent` for its answer.
  */
 export type OperationState = 'parked' | 'window' | 'queued' | 'sent' | 'ended';
@@ -64,6 +66,8 @@ export interface OperationSpec {
   readonly key: Uint8Array;
   /** Monotonic time in ms at which the caller gets an error. */
   readonly deadline: number;
+  /** Of a call without a time of its own: the ms that it has once its turn has come (backlog.ts). 0 or absent: `deadline` stands. */
+  readonly patienceMs?: number;
   readonly ack: AckName;
   /** Of puts and deletes; null: none. */
   readonly condition: Condition | null;
@@ -132,6 +136,11 @@ export class Operation implements SessionPin {
   /** The node that keeps the read view which is read; empty: none is. */
   readonly keeper: string;
   partition = -1;
+  /** That of its spec, or later after a wait for its turn. */
+  deadline: number;
+  /** Where it waits for its turn, or did until `turnAt`; null: it began at once. */
+  lane: Lane | null = null;
+  turnAt = 0;
 
   /** Of writes: may wait for every voter; set once a sequence is first asked for. */
   isWhole = false;
@@ -180,7 +189,6 @@ export class Operation implements SessionPin {
 
   resolve: (result: unknown) => void = unset;
   reject: (error: RingkeepError) => void = unset;
-  onAbort: (() => void) | null = null;
   /** Microseconds of the system's monotonic clock, when a history is recorded. */
   calledAt = 0;
   /** Null: nobody wants to know of it. */
@@ -188,6 +196,7 @@ export class Operation implements SessionPin {
 
   constructor(spec: OperationSpec) {
     this.spec = spec;
+    this.deadline = spec.deadline;
     this.isWrite = spec.kind !== 'get' && spec.kind !== 'scan' && spec.kind !== 'watch';
     this.range = spec.scan ?? spec.watch;
     this.keeper = spec.scan === null ? '' : nodeOfView(spec.scan.view ?? '');
@@ -226,6 +235,7 @@ export class Operation implements SessionPin {
   createHedge(): Operation {
     const hedge = new Operation(this.spec);
     hedge.partition = this.partition;
+    hedge.deadline = this.deadline;
     hedge.hedgeOf = this;
     hedge.isSalted = this.isSalted;
     hedge.trace = this.trace;

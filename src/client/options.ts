@@ -2,12 +2,15 @@
  * What a caller may set, checked: connection options and options of one call. Unknown names are refused, so
  * that a misspelt option is not a silent default. Addresses are parsed by common/wire/address.ts.
  */
+
 import { setMaxListeners } from 'node:events';
+import { isUint8Array } from 'node:util/types';
 import { RingkeepError } from '../common/errors.ts';
 import type { HistoryEvent } from '../common/history.ts';
 import {
   CLIENT_OPERATION_BYTES_MAX,
   CLIENT_OPERATIONS_MAX,
+  CLIENT_WAITING_BYTES_MAX,
   CONNECT_TIMEOUT_MS,
   IDEMPOTENCY_KEY_BYTES_MAX,
   KEY_BYTES_MAX,
@@ -30,6 +33,7 @@ import type { ClientLogger } from './events.ts';
 import type { Fence } from './fence.ts';
 import type { CacheOptions } from './near-cache.ts';
 import type { OperationSpec } from './operation.ts';
+import { copyBytes } from './realms.ts';
 import { RETRY_DEFAULTS, type RetryOptions } from './retry-policy.ts';
 import { Session } from './session.ts';
 
@@ -42,7 +46,7 @@ export interface ConnectOptions {
   readonly endpoints: readonly string[];
   /** `routed` (default): through a router. `direct`: one hop to each partition's leader. */
   readonly mode?: 'routed' | 'direct';
-  /** Time of an operation with all its retries, in ms; default 10,000. */
+  /** Time of an operation with all its retries, in ms; default 10,000. A wait for its turn does not count while those before it are answered. */
   readonly requestTimeoutMs?: number;
   /** Time to open one connection, in ms. */
   readonly connectTimeoutMs?: number;
@@ -52,9 +56,14 @@ export interface ConnectOptions {
   readonly ack?: Ack;
   /** Numbers of the retry loop. */
   readonly retry?: Partial<RetryOptions>;
-  /** Operations that may be open at once, waiting ones included; default 32,768. */
+  /**
+   * Bytes of the calls that wait for their turn in a burst: keys, values and 1 KiB for each; default 256 MiB. What is beyond is refused with
+   * OVERLOADED. Not with `operationsMax` or `operationBytesMax`.
+   */
+  readonly waitingBytesMax?: number;
+  /** Operations that may be open at once. With this or `operationBytesMax` (then 32,768) nothing waits: what is beyond is refused with OVERLOADED. */
   readonly operationsMax?: number;
-  /** Their keys and values in bytes; default 64 MiB. */
+  /** Their keys and values in bytes; 64 MiB where only `operationsMax` is set. */
   readonly operationBytesMax?: number;
   /** Receives connection events; a pino logger fits. */
   readonly logger?: ClientLogger;
@@ -67,7 +76,7 @@ export type ReadLevel = 'linearizable' | 'quorum' | 'session' | 'stale';
 
 /** Options of every operation. */
 export interface CallOptions {
-  /** Time of this call with all its retries, in ms. */
+  /** Time of this call with all its retries and any wait for its turn, in ms. */
   readonly timeoutMs?: number;
   /** Ends the wait with CANCELLED. */
   readonly signal?: AbortSignal;
@@ -167,6 +176,8 @@ export interface ResolvedOptions {
   /** Null: the cluster's default. */
   readonly ack: Ack | null;
   readonly retry: RetryOptions;
+  /** 0: nothing waits. */
+  readonly waitingBytesMax: number;
   readonly operationsMax: number;
   readonly operationBytesMax: number;
   readonly logger: ClientLogger | undefined;
@@ -195,6 +206,7 @@ const CONNECT_NAMES: ReadonlySet<string> = new Set([
   'codec',
   'ack',
   'retry',
+  'waitingBytesMax',
   'operationsMax',
   'operationBytesMax',
   'logger',
@@ -297,9 +309,8 @@ const NO_BYTES = new Uint8Array(0);
 export function checkIdempotencyKey(key: string | Uint8Array | undefined): Uint8Array {
   if (key === undefined) return NO_BYTES;
   const isText = typeof key === 'string' && !LONE_SURROGATE.test(key);
-  if (!isText && !(key instanceof Uint8Array))
-    throw invalid('idempotencyKey must be well-formed text or bytes');
-  const bytes = isText ? Buffer.from(key) : Uint8Array.prototype.slice.call(key);
+  if (!isText && !isUint8Array(key)) throw invalid('idempotencyKey must be well-formed text or bytes');
+  const bytes = isText ? Buffer.from(key) : copyBytes(key as Uint8Array);
   if (bytes.length >= 1 && bytes.length <= IDEMPOTENCY_KEY_BYTES_MAX) return bytes;
   throw invalid(`idempotencyKey has 1 to ${IDEMPOTENCY_KEY_BYTES_MAX} bytes, not ${bytes.length}`);
 }
@@ -377,6 +388,17 @@ function resolveRetry(retry: Partial<RetryOptions> | undefined): RetryOptions {
   };
 }
 
+function resolveWaiting({
+  waitingBytesMax,
+  operationsMax,
+  operationBytesMax,
+}: Partial<ConnectOptions>): number {
+  if (operationsMax === undefined && operationBytesMax === undefined)
+    return number('waitingBytesMax', waitingBytesMax, CLIENT_WAITING_BYTES_MAX, 1, 2 ** 40);
+  if (waitingBytesMax === undefined) return 0;
+  throw invalid('with operationsMax or operationBytesMax nothing waits: leave them out, or waitingBytesMax');
+}
+
 function resolveEndpoints(endpoints: unknown): string[] {
   const listed = Array.isArray(endpoints) && endpoints.length > 0;
   if (!listed || !endpoints.every((address) => typeof address === 'string')) {
@@ -411,6 +433,7 @@ export function resolveOptions(
     codec: checkCodec(given.codec, 'msgpack'),
     ack: checkAck(given.ack, null),
     retry: resolveRetry(given.retry),
+    waitingBytesMax: resolveWaiting(given),
     operationsMax: number('operationsMax', given.operationsMax, CLIENT_OPERATIONS_MAX, 1, 1e7),
     operationBytesMax: number(
       'operationBytesMax',
@@ -434,7 +457,7 @@ export function encodeKey(key: string | Uint8Array): Uint8Array {
     // UTF-8 has no form for these: different keys would become the same one.
     if (LONE_SURROGATE.test(key)) throw invalid('the key is not well-formed text');
     bytes = Buffer.from(key, 'utf8');
-  } else if (key instanceof Uint8Array) bytes = Uint8Array.prototype.slice.call(key);
+  } else if (isUint8Array(key)) bytes = copyBytes(key);
   else throw invalid('a key must be a string or a Uint8Array');
   if (bytes.length < KEY_BYTES_MIN || bytes.length > KEY_BYTES_MAX) {
     const text = `the key has ${bytes.length} bytes; ${KEY_BYTES_MIN} to ${KEY_BYTES_MAX} are allowed`;

@@ -348,6 +348,7 @@ describe('bounds', () => {
 
   it('lets writes wait for a sequence when a partition has half a window of them unfinished', async () => {
     const { db, router, writes } = setUp(['drop'], {
+      operationsMax: 10_000,
       requestTimeoutMs: 60_000,
       retry: { ...FAST, attemptMsMin: 60_000 },
     });

@@ -46,7 +46,7 @@ export class SequenceWindows {
    */
   admit(operation: Operation): boolean {
     if (operation.sequence !== 0) return true;
-    if (operation.sequences === null) operation.isWhole = this.#isWhole(operation);
+    if (operation.sequences === null) operation.isWhole = this.isWhole(operation);
     const window = this.#of(operation);
     operation.sequences = window.sequences;
     operation.sequence = window.sequences.acquire();
@@ -111,7 +111,8 @@ export class SequenceWindows {
     else this.#wholeKeyspaces.delete(spec.keyspace);
   }
 
-  #isWhole({ spec }: Operation): boolean {
+  /** Whether a write will most likely wait for every voter. */
+  isWhole({ spec }: Operation): boolean {
     return spec.ack === 'ACK_ALL' || (spec.ack === 'ACK_DEFAULT' && this.#wholeKeyspaces.has(spec.keyspace));
   }
 

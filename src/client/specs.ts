@@ -84,6 +84,7 @@ export class Specs<T> {
       keyspace: name,
       key: batch[0]!.key,
       deadline: this.deadline(options),
+      patienceMs: this.#patienceMs(options),
       ...NO_WRITE,
       ack: ackName(ack),
       batch,
@@ -137,6 +138,7 @@ export class Specs<T> {
       keyspace: name,
       key: encodeKey(key),
       deadline: this.deadline(options),
+      patienceMs: this.#patienceMs(options),
       ack: ackName(ack),
       condition,
       put: what.put ?? null,
@@ -180,6 +182,7 @@ export class Specs<T> {
       keyspace: this.#context.name,
       key: encodeKey(key),
       deadline: this.deadline(options),
+      patienceMs: this.#patienceMs(options),
       ack: 'ACK_QUORUM',
       condition: null,
       put: null,
@@ -205,12 +208,7 @@ export class Specs<T> {
     return performance.now() + checkTimeout('timeoutMs', options.timeoutMs, this.#context.requestTimeoutMs);
   }
 
-  /**
-   * Checks options of a call for many and returns what gives each of its operations the time that is left.
-   */
-  fixedTime<O extends ReadOptions>(what: string, options: O, names: ReadonlySet<string>): () => O {
-    checkNames(what, options, names);
-    const deadline = this.deadline(options);
-    return () => ({ ...options, timeoutMs: Math.max(1, deadline - performance.now()) });
+  #patienceMs({ timeoutMs }: ReadOptions): number {
+    return timeoutMs === undefined ? this.#context.requestTimeoutMs : 0;
   }
 }

@@ -64,11 +64,19 @@ export class WatchFeed {
     return this.#position;
   }
 
-  /** Resolves with where a watch stands that begins now. */
+  /** Resolves with where a watch stands that begins now. Rejects as a get does. */
   static async now(partition: number, options: FeedOptions): Promise<Position> {
     const feed = new WatchFeed(partition, options, { index: 0, skip: 0, cursor: null });
-    const { index } = await feed.#patiently(() => feed.#ask({ now: true, waitMs: 0 }));
+    const { index } = await feed.#ask({ now: true, waitMs: 0 }, options.context.requestTimeoutMs);
     return { index, skip: 0, cursor: null };
+  }
+
+  /** Resolves with a position once it is known that a watch can go on there. Rejects as a get does, or with TOO_OLD. */
+  static async at(partition: number, options: FeedOptions, position: Position): Promise<Position> {
+    const feed = new WatchFeed(partition, { ...options, keysOnly: true }, position);
+    // Before the first page of the state, nothing of the log is needed.
+    await feed.#ask({ now: position.cursor?.length === 0, waitMs: 0 }, options.context.requestTimeoutMs);
+    return position;
   }
 
   /** Resolves with the next changes, none if there was no news for a while. Rejects with what no waiting can cure, or CANCELLED. */
@@ -166,11 +174,14 @@ export class WatchFeed {
     return this.#fed({ ...answer, changes, index: Math.min(answer.index, until) }, index, skip, cursor);
   }
 
-  #ask(more: {
-    readonly waitMs: number;
-    readonly now?: boolean;
-    readonly to?: Uint8Array;
-  }): Promise<Changes> {
+  #ask(
+    more: {
+      readonly waitMs: number;
+      readonly now?: boolean;
+      readonly to?: Uint8Array;
+    },
+    answerMs = ANSWER_MS,
+  ): Promise<Changes> {
     const { context, range, signal, keysOnly } = this.#options;
     const { engine, name } = context;
     const bytesMax = Math.max(PAGE_BYTES_MIN, Math.floor(SCAN_BYTES_MAX / engine.cluster.partitions));
@@ -181,7 +192,7 @@ export class WatchFeed {
       shape: 'changes',
       keyspace: name,
       key: NO_BYTES,
-      deadline: performance.now() + more.waitMs + ANSWER_MS,
+      deadline: performance.now() + more.waitMs + answerMs,
       ...NO_WRITE,
       scan: null,
       watch: { ...asked, allKeyspaces: false, keysOnly, bytesMax, ...more },

@@ -3,6 +3,7 @@
  * Pure, but for the codec of the token that says the same to another process.
  * INVARIANT: while there is a `cursor`, keys before it have been told as of `index`, and those from it on not at all.
  */
+import { isUint8Array } from 'node:util/types';
 import { pack, unpack } from 'msgpackr';
 import { asBuffer } from '../common/bytes.ts';
 import { RingkeepError } from '../common/errors.ts';
@@ -48,7 +49,7 @@ function isRow(row: unknown): row is TokenRow {
     partition < PARTITIONS_MAX &&
     isCount(index) &&
     isCount(skip) &&
-    (cursor === null || cursor instanceof Uint8Array)
+    (cursor === null || isUint8Array(cursor))
   );
 }
 

@@ -2,9 +2,11 @@
  * Watches against a model of partitions that is written to all the time, answers in small pieces and often not at all. Whatever a loop is told, also over
  * several watches that go on where others were, is what the model has written: of each key every change once, in order.
  */
+
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { until } from '../../test/support/client-fixtures.ts';
+import { clientFor, errorOf, until } from '../../test/support/client-fixtures.ts';
+import { refusal, ScriptedNetwork } from '../../test/support/client-network.ts';
 import { clientOf, RangeModel } from '../../test/support/range-model.ts';
 import { partitionOf } from '../common/hash.ts';
 import type { HistoryEvent } from '../common/history.ts';
@@ -214,5 +216,40 @@ describe('a watch', () => {
     expect(second).toMatchObject({ client: first!.client, output: { found: false, version: 2 } });
     expect(first!.client).toMatch(/^[0-9a-f]+\/1$/);
     expect(model.logs[partition]).toHaveLength(4);
+  });
+});
+
+describe('a watch that cannot begin', () => {
+  const first = (watch: Watch) => watch[Symbol.asyncIterator]().next();
+  const codeOf = async (watch: Watch) => (await errorOf(first(watch))).code;
+  const modelOf = () => new RangeModel(createRandom(1), KEYS, 0, PARTITIONS);
+
+  it('throws where no cluster answers, unless it was ended', async () => {
+    const db = clientFor(new ScriptedNetwork().transport, 'nowhere:1', { requestTimeoutMs: 50 });
+    expect(await codeOf(db.watch())).toBe('UNAVAILABLE');
+    expect(await first(db.watch('', { signal: AbortSignal.abort() }))).toMatchObject({ done: true });
+  });
+
+  it('throws for what is no token, and with a closed client', async () => {
+    const db = clientOf(modelOf());
+    expect(await codeOf(db.watch('', { from: 'nonsense' }))).toBe('INVALID_ARGUMENT');
+    await db.close();
+    expect(await codeOf(db.watch())).toBe('CLOSED');
+  });
+
+  it('throws where its position is not kept, or a cluster that is connected does not answer', async () => {
+    const earlier = clientOf(modelOf()).watch();
+    await earlier.ready();
+    const from = earlier.token;
+    const old = clientOf(modelOf(), (request, session) => session.reply(refusal(request, 'TOO_OLD'))).watch(
+      '',
+      { from },
+    );
+    expect((await errorOf(old.ready())).code).toBe('TOO_OLD');
+    expect(await codeOf(old)).toBe('TOO_OLD');
+    const db = clientOf(modelOf(), () => {}, { requestTimeoutMs: 50 });
+    await db.ready({ timeoutMs: 30_000 });
+    for (const options of [{}, { from }, { snapshot: true }])
+      expect(await codeOf(db.watch('', options))).toBe('DEADLINE_EXCEEDED');
   });
 });

@@ -54,6 +54,8 @@ const WATCH_NAMES: ReadonlySet<string> = new Set([...RANGE_NAMES, 'from', 'snaps
 /** How long a question may wait for news, ms. */
 const WAIT_MS = 15_000;
 
+type Decode = (codec: number, value: Uint8Array) => unknown;
+
 interface Loaded {
   readonly feed: WatchFeed;
   readonly fed: readonly Fed[];
@@ -62,7 +64,7 @@ interface Loaded {
 /**
  * The changes of a range of keys, to be used once by `for await`. Made by `keyspace.watch(prefix, options)`. It outlives failovers, moves of partitions and outages; its
  * loop ends when it is closed, its `signal` is aborted or the client is closed. Throws TOO_OLD when the log does not reach back to `from` any more: then
- * begin anew with `snapshot: true`.
+ * begin anew with `snapshot: true`. One that cannot begin within the client's `requestTimeoutMs` throws the cause, as a get does.
  */
 export class Watch<T = unknown> implements AsyncIterable<Change<T>> {
   readonly #context: KeyspaceContext;
@@ -75,9 +77,12 @@ export class Watch<T = unknown> implements AsyncIterable<Change<T>> {
   #fingerprint = '';
   readonly #started: Promise<WatchFeed[]>;
   #iterating = false;
+  /** It could not begin, and not because somebody had ended it. */
+  #hasFailed = false;
+  readonly #decode: Decode;
 
   /** @internal Use `keyspace.watch(prefix, options)`. */
-  constructor(context: KeyspaceContext, prefix: Key, options: WatchOptions) {
+  constructor(context: KeyspaceContext, prefix: Key, options: WatchOptions, decode: Decode = decodedOrBytes) {
     checkNames('watch', options, WATCH_NAMES);
     if (options.from !== undefined && options.snapshot === true)
       throw new RingkeepError('INVALID_ARGUMENT', 'from and snapshot exclude each other');
@@ -85,6 +90,7 @@ export class Watch<T = unknown> implements AsyncIterable<Change<T>> {
       throw new RingkeepError('INVALID_ARGUMENT', 'from must be the token of a watch');
     this.#context = context;
     this.#options = options;
+    this.#decode = decode;
     this.#range = rangeOf(prefix, options);
     // Every partition's question listens.
     setMaxListeners(0, this.#ending.signal);
@@ -94,9 +100,13 @@ export class Watch<T = unknown> implements AsyncIterable<Change<T>> {
       if (one.aborted) this.#end();
       one.addEventListener('abort', this.#end, { once: true });
     }
+    const isClientClosed = context.ending.aborted;
     this.#started = this.#start();
     // Told by the loop, or by `ready`.
-    this.#started.catch(() => this.close());
+    this.#started.catch(() => {
+      this.#hasFailed = isClientClosed || !this.#ending.signal.aborted;
+      this.close();
+    });
   }
 
   async #start(): Promise<WatchFeed[]> {
@@ -119,11 +129,10 @@ export class Watch<T = unknown> implements AsyncIterable<Change<T>> {
       throw new RingkeepError('INVALID_ARGUMENT', 'the token does not speak of all partitions');
     const feeds = await Promise.all(
       own.map(async (partition) => {
-        const position =
-          known?.get(partition) ??
-          (snapshot
-            ? { index: 0, skip: 0, cursor: new Uint8Array(0) }
-            : await WatchFeed.now(partition, options));
+        const given = snapshot ? { index: 0, skip: 0, cursor: new Uint8Array(0) } : known?.get(partition);
+        const position = await (given
+          ? WatchFeed.at(partition, options, given)
+          : WatchFeed.now(partition, options));
         this.#positions.set(partition, position);
         return new WatchFeed(partition, options, position);
       }),
@@ -163,7 +172,7 @@ export class Watch<T = unknown> implements AsyncIterable<Change<T>> {
     try {
       yield* this.#changes(await this.#started);
     } catch (error) {
-      if (!this.#ending.signal.aborted) throw error;
+      if (this.#hasFailed || !this.#ending.signal.aborted) throw error;
     } finally {
       this.close();
     }
@@ -180,7 +189,7 @@ export class Watch<T = unknown> implements AsyncIterable<Change<T>> {
     while (!signal.aborted && feeds.length > 0) {
       const { feed, fed } = await inbox.next();
       for (const { change, initial, position } of fed) {
-        const news = told<T>(change, feed.partition, initial, keysOnly);
+        const news = told<T>(change, feed.partition, initial, keysOnly ? null : this.#decode);
         this.#positions.set(feed.partition, position);
         // The state was recorded as what a scan has read.
         if (!initial) recorder?.told(recorded, this.#context.name, change);
@@ -224,14 +233,19 @@ class Inbox<T> {
   }
 }
 
-function told<T>(change: Fed['change'], partition: number, initial: boolean, keysOnly: boolean): Change<T> {
+function told<T>(
+  change: Fed['change'],
+  partition: number,
+  initial: boolean,
+  decode: Decode | null,
+): Change<T> {
   const { key, deleted, touched, value, codec, version, expiresAt } = change;
   const type = deleted ? 'delete' : touched ? 'touch' : 'put';
   return {
     type,
     key: Buffer.from(key.buffer, key.byteOffset, key.length).toString('utf8'),
     keyBytes: key,
-    value: type !== 'put' || keysOnly ? undefined : (decodedOrBytes(codec, value) as T),
+    value: type === 'put' ? (decode?.(codec, value) as T) : undefined,
     version,
     partition,
     expiresAt: expiresAt || null,

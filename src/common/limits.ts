@@ -119,7 +119,14 @@ export const LOST_AFTER_S_MAX = 30 * 86_400;
 /** Client ids, exactly; and other ids in a hello, at most. */
 export const CLIENT_ID_BYTES = 16;
 export const HELLO_ID_LENGTH_MAX = 256;
-/** Operations that an SDK client has open, and their keys and values in bytes, unless it is told otherwise; else OVERLOADED. */
+/** Operations that an SDK client begins as they are called, and their keys and values in bytes; further ones wait for their turn. */
+export const CLIENT_AT_ONCE = 1_024;
+export const CLIENT_AT_ONCE_BYTES = 16 * 1024 * 1024;
+/** Bytes of those that wait, unless it is told otherwise; else OVERLOADED. */
+export const CLIENT_WAITING_BYTES_MAX = 256 * 1024 * 1024;
+/** What each of them counts beside its key and value: about the memory of a call. */
+export const CLIENT_CALL_BYTES = 1024;
+/** Operations that a client has open in which nothing waits, and their keys and values in bytes; else OVERLOADED. */
 export const CLIENT_OPERATIONS_MAX = 32_768;
 export const CLIENT_OPERATION_BYTES_MAX = 64 * 1024 * 1024;
 /** Requests of one stream that may wait for their end mark (credit told in Welcome). */

@@ -3,6 +3,7 @@
  * rows.ts, and in which order reads and writes go is write-gate.ts.
  * INVARIANT: a batch takes effect as a whole or not at all; one that cannot is refused, never split.
  */
+import { isUint8Array } from 'node:util/types';
 import {
   type AbstractDatabaseOptions,
   type AbstractIteratorOptions,
@@ -231,7 +232,7 @@ export class RingkeepLevel<K = string, V = string> extends AbstractLevel<Buffer,
   async #getPresent(key: Buffer): Promise<Buffer | undefined> {
     const stored = storedKey(this.#layout, key);
     const value = await this.#gate.hold(this.#keyspace.get(stored), stored);
-    checkCodec(value === undefined || value instanceof Uint8Array);
+    checkCodec(value === undefined || isUint8Array(value));
     return value === undefined ? undefined : asBuffer(value);
   }
 
