@@ -10,7 +10,7 @@ import { RingkeepError } from '../common/errors.ts';
 import { toJson } from '../common/text.ts';
 import { type ClusterOptions, withClient, withCluster, withKeyspace } from './common-options.ts';
 import { ackOption, ackOptions, durable, idempotencyOption } from './key-commands.ts';
-import { EXIT, note, print } from './output.ts';
+import { answerByStatus, EXIT, note, print } from './output.ts';
 
 interface BatchFlags extends ClusterOptions {
   readonly keyspace: string;
@@ -78,5 +78,10 @@ export function addBatchCommand(program: Command, done: (status: number) => void
     .addOption(ackOption())
     .addOption(idempotencyOption())
     .addHelpText('after', HELP)
+    .addHelpText(
+      'after',
+      'Exit status: 0 if it was written; 1 if a condition did not hold; 4 after an error.\n',
+    )
+    .hook('preAction', answerByStatus)
     .action(async (file: string, flags: BatchFlags) => done(await batch(file, flags)));
 }

@@ -1,5 +1,5 @@
 /** The command `damage`: what the nodes have found and done, which keys are lost, and giving these up. */
-import { createInterface } from 'node:readline';
+
 import type { Command } from 'commander';
 import type { DamageReport } from '../common/damage.ts';
 import { RingkeepError } from '../common/errors.ts';
@@ -7,7 +7,8 @@ import { PARTITIONS_MAX } from '../common/limits.ts';
 import { grpcConnector } from '../common/wire/connections.ts';
 import { makeHello } from '../common/wire/handshake.ts';
 import { type ClusterOptions, clusterStatus, count, withCluster } from './common-options.ts';
-import { EXIT, note, print, printJson } from './output.ts';
+import { answerByStatus, EXIT, note, print, printJson } from './output.ts';
+import { confirm } from './question.ts';
 import { damageIn, damageLines, lostLine } from './shown-damage.ts';
 import { askNodes } from './status.ts';
 
@@ -48,9 +49,7 @@ async function tell(nodes: readonly NodeDamage[], { json }: DamageFlags): Promis
 async function isConfirmed(): Promise<boolean> {
   if (!process.stdin.isTTY)
     throw new RingkeepError('INVALID_ARGUMENT', 'nobody is there to ask: add --yes to give them up');
-  process.stderr.write('Give them up? [y/N] ');
-  for await (const line of createInterface(process.stdin)) return /^y(es)?$/i.test(line.trim());
-  return false;
+  return confirm('Give them up?');
 }
 
 async function giveUp(nodes: readonly NodeDamage[], flags: DamageFlags): Promise<boolean> {
@@ -92,8 +91,9 @@ export function addDamageCommand(program: Command, done: (status: number) => voi
     .option('--yes', 'do not ask', false)
     .addHelpText(
       'after',
-      '\nExits with 1 while keys are lost, else with 3 if a node has not told.\n\nExamples:\n  ringkeep damage\n  ringkeep damage --give-up --partition 7\n',
+      '\nExits with 1 while keys are lost, else with 3 if a node has not told; with 4 after an error.\n\nExamples:\n  ringkeep damage\n  ringkeep damage --give-up --partition 7\n',
     )
+    .hook('preAction', answerByStatus)
     .action(async (flags: DamageFlags) => {
       if (!flags.giveUp && (flags.yes || flags.partition !== undefined))
         command.error("error: options '--partition' and '--yes' go with '--give-up'");

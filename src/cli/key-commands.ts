@@ -1,7 +1,9 @@
 /**
- * The commands `put`, `get`, `incr`, `add` and `del`: one key each, through the SDK. How text becomes a value is values.ts.
+ * The commands `put`, `get`, `incr`, `add`, `expire`, `persist`, `del` and `clear`, through the SDK. How text becomes a value is values.ts, the way
+ * back is shown-value.ts, and deleting many keys is deletions.ts.
  * INVARIANT: bytes read from stdin are stored as they are, and `get` prints bytes as they are stored, with nothing added.
  */
+
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import type {
   Ack,
@@ -13,10 +15,13 @@ import type {
   Receipt,
   RingkeepClient,
 } from '../client/index.ts';
+import { getStored } from '../client/stored.ts';
 import { TTL_MS_MAX, VALUE_BYTES_CEILING } from '../common/limits.ts';
 import { isInt64, toJson } from '../common/text.ts';
 import { ACK_LEVELS, type ClusterOptions, withClient, withCluster, withKeyspace } from './common-options.ts';
-import { EXIT, note, print, printJson, write } from './output.ts';
+import { clearKeys, type DeletionFlags, deleteKeys } from './deletions.ts';
+import { answerByStatus, EXIT, note, print, printJson, write } from './output.ts';
+import { shownValue } from './shown-value.ts';
 import { type EncodedValue, encodeInput, type InputCodec, parseCodec } from './values.ts';
 
 interface KeyFlags extends ClusterOptions {
@@ -53,7 +58,7 @@ interface PutFlags extends WriteFlags {
 export type KeyOperations = Pick<
   Keyspace,
   | ('getEntry' | 'delete' | 'putEncoded' | 'increment' | 'add' | 'expire' | 'persist')
-  | ('scan' | 'keys' | 'count' | 'watch')
+  | ('scan' | 'keys' | 'count' | 'watch' | 'context')
 >;
 
 /** Returns a keyspace's operations; the empty name is the default keyspace. */
@@ -98,9 +103,23 @@ async function readInput(): Promise<Uint8Array> {
 
 const VERSION_TEXT = 'only if it holds the value of this version, as `get --json` tells it';
 
+const TOUCH_STATUS =
+  '\nExit status: 0 if it was changed; 1 if the key is absent or has another version; 4 after an error.';
+
+function hasCondition({ ifAbsent, ifExists, ifVersion }: WriteFlags): boolean {
+  return Boolean(ifAbsent || ifExists || ifVersion);
+}
+
 /** Adds the options of a condition. */
 function withConditions(command: Command): Command {
   return command
+    .addHelpText(
+      'after',
+      '\nExit status: with a condition, 1 if it does not hold and 4 after an error; without one, 1 after an error.',
+    )
+    .hook('preAction', () => {
+      if (hasCondition(command.opts())) answerByStatus();
+    })
     .addOption(new Option('--if-absent', 'only if the key is absent').conflicts(['ifExists', 'ifVersion']))
     .addOption(new Option('--if-exists', 'only if the key has a value').conflicts(['ifVersion']))
     .addOption(new Option('--if-version <version>', VERSION_TEXT).argParser(parseVersion));
@@ -238,20 +257,19 @@ function readOptions(client: RingkeepClient, { read, maxStaleness, session }: Ge
 async function get(key: string, flags: GetFlags): Promise<number> {
   return withClient(flags, async (client) => {
     const operations = operationsOn(client, flags.keyspace);
-    const entry = await operations.getEntry(key, readOptions(client, flags));
-    if (entry === undefined) {
+    const entry = await getStored(operations.context, key, readOptions(client, flags));
+    if (!entry.found) {
       if (flags.json) await printJson({ key, found: false });
       else note(`${key} is absent`);
       return EXIT.FAILED;
     }
-    const { value, version, epoch, partition, expiresAt, stalenessMs } = entry;
-    const expiry = expiresAt === null ? '' : `,"expiresAt":${expiresAt}`;
-    const age = stalenessMs === null ? '' : `,"stalenessMs":${stalenessMs}`;
+    const { json, bare } = shownValue(entry);
+    const { version, epoch, partition, expiresAt, stalenessMs } = entry;
+    const expiry = expiresAt === 0 ? '' : `,"expiresAt":${expiresAt}`;
+    const age = flags.read !== 'stale' ? '' : `,"stalenessMs":${stalenessMs}`;
     const where = `"version":${version},"epoch":${epoch},"partition":${partition}${expiry}${age}`;
-    if (flags.json)
-      await print(`{"key":${JSON.stringify(key)},"found":true,"value":${toJson(value)},${where}}`);
-    else if (value instanceof Uint8Array) await write(value);
-    else await print(typeof value === 'string' ? value : toJson(value));
+    if (flags.json) await print(`{"key":${JSON.stringify(key)},"found":true,"value":${json},${where}}`);
+    else await (typeof bare === 'string' ? print(bare) : write(bare));
     return EXIT.OK;
   });
 }
@@ -273,8 +291,10 @@ function addGetCommand(program: Command, done: (status: number) => void): void {
     )
     .addHelpText(
       'after',
-      '\nExamples:\n  ringkeep get user:1\n  ringkeep get photo:1 > photo.jpg\n  ringkeep get user:1 --read stale --max-staleness 500ms\n',
+      '\nExit status: 0 if the key has a value; 1 if it is absent; 4 after an error.\n' +
+        '\nExamples:\n  ringkeep get user:1\n  ringkeep get photo:1 > photo.jpg\n  ringkeep get user:1 --read stale --max-staleness 500ms\n',
     )
+    .hook('preAction', answerByStatus)
     .action(async (key: string, flags: GetFlags) => done(await get(key, flags)));
 }
 
@@ -297,6 +317,8 @@ function addLivingCommands(program: Command, done: (status: number) => void): vo
     .argument('<key>')
     .argument('<time>', 'as in 500ms, 30s, 15m, 2h or 7d', parseTtl)
     .addOption(version)
+    .addHelpText('after', TOUCH_STATUS)
+    .hook('preAction', answerByStatus)
     .addHelpText('after', '\nExample:\n  ringkeep expire session:1 30m\n')
     .action((key: string, ttlMs: number, flags: WriteFlags) => touch(key, flags, ttlMs));
   const persistCommand = program
@@ -305,11 +327,50 @@ function addLivingCommands(program: Command, done: (status: number) => void): vo
   withWrite(withKeyspace(withCluster(persistCommand)))
     .argument('<key>')
     .addOption(version)
+    .addHelpText('after', TOUCH_STATUS)
+    .hook('preAction', answerByStatus)
     .addHelpText('after', '\nExample:\n  ringkeep persist session:1\n')
     .action((key: string, flags: WriteFlags) => touch(key, flags, null));
 }
 
-/** Adds the commands `put`, `get` and `del`. `done` is told the exit status. */
+function addDeleteCommands(program: Command, done: (status: number) => void): void {
+  const deleteCommand = program.command('del').alias('delete').description('delete keys');
+  withWrite(withConditions(withKeyspace(withCluster(deleteCommand))))
+    .argument('<key...>')
+    .option('-y, --yes', 'do not ask at a terminal before several keys are deleted', false)
+    .addHelpText('after', '\nExamples:\n  ringkeep del user:1\n  ringkeep del user:1 user:2 user:3\n')
+    .action(async (keys: [string, ...string[]], flags: WriteFlags & DeletionFlags) => {
+      if (keys.length > 1) {
+        if (hasCondition(flags) || flags.idempotencyKey !== undefined)
+          deleteCommand.error(
+            'error: a condition or an idempotency key goes with one key; for several, see `ringkeep batch`',
+          );
+        return done(await deleteKeys(keys, flags));
+      }
+      const [key] = keys;
+      const status = await withClient(flags, async (client) => {
+        const receipt = await operationsOn(client, flags.keyspace).delete(key, writeOptions(flags));
+        return showReceipt(client, key, receipt, 'deleted', flags.json);
+      });
+      done(status);
+    });
+  const clearCommand = program.command('clear').description('delete all keys that begin with a prefix');
+  withKeyspace(withCluster(clearCommand))
+    .argument('[prefix]', 'what the keys begin with', '')
+    .option('--all', 'every key of the keyspace, instead of a prefix')
+    .option('-y, --yes', 'do not ask', false)
+    .addOption(ackOption())
+    .addHelpText(
+      'after',
+      '\nAt a terminal it counts the keys, and asks. Where it does not ask, it needs a prefix or --all.\n' +
+        '\nExamples:\n  ringkeep clear session:\n  ringkeep clear --all --keyspace drafts --yes\n',
+    )
+    .action(async (prefix: string, flags: DeletionFlags) =>
+      done(await clearKeys(prefix, flags, clearCommand)),
+    );
+}
+
+/** Adds the commands of this file. `done` is told the exit status. */
 export function addKeyCommands(program: Command, done: (status: number) => void): void {
   const putCommand = program.command('put').description('write a value');
   withWrite(withConditions(withKeyspace(withCluster(putCommand))))
@@ -333,15 +394,5 @@ export function addKeyCommands(program: Command, done: (status: number) => void)
   addGetCommand(program, done);
   addCounterCommands(program, done);
   addLivingCommands(program, done);
-  const deleteCommand = program.command('del').alias('delete').description('delete a key');
-  withWrite(withConditions(withKeyspace(withCluster(deleteCommand))))
-    .argument('<key>')
-    .addHelpText('after', '\nExample:\n  ringkeep del user:1\n')
-    .action(async (key: string, flags: WriteFlags) => {
-      const status = await withClient(flags, async (client) => {
-        const receipt = await operationsOn(client, flags.keyspace).delete(key, writeOptions(flags));
-        return showReceipt(client, key, receipt, 'deleted', flags.json);
-      });
-      done(status);
-    });
+  addDeleteCommands(program, done);
 }

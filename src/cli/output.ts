@@ -8,10 +8,18 @@ import { AssertionError, type ErrorCode, FailStop, type Outcome, RingkeepError }
 import { describe } from '../common/failure.ts';
 
 /**
- * Exit statuses. `FAILED` is an operating error or an absent key, `USAGE` a command line that makes no sense, `UNDECIDED` a
- * check that did not come to an end.
+ * Exit statuses. `FAILED` is the answer no, such as an absent key, or an operating error of a call that has no such answer; `UNANSWERED` is an
+ * operating error of one that has. `USAGE` is a command line that makes no sense, `UNDECIDED` a check that did not come to an end.
  */
-export const EXIT = { OK: 0, FAILED: 1, USAGE: 2, UNDECIDED: 3, BUG: 70, INTERRUPTED: 130 } as const;
+export const EXIT = {
+  OK: 0,
+  FAILED: 1,
+  USAGE: 2,
+  UNDECIDED: 3,
+  UNANSWERED: 4,
+  BUG: 70,
+  INTERRUPTED: 130,
+} as const;
 
 /** The code of an error whose code is none of ours: the system's name of it, such as EACCES. */
 export interface ShownError {
@@ -21,6 +29,13 @@ export interface ShownError {
 }
 
 const LINE_MS = 200;
+
+let errorStatus: number = EXIT.FAILED;
+
+/** Says that status 1 is an answer of this process: from now on an operating error ends it with `UNANSWERED`, wherever it is met. */
+export function answerByStatus(): void {
+  errorStatus = EXIT.UNANSWERED;
+}
 
 /** Writes to stdout and resolves when more may be written. */
 export function write(text: string | Uint8Array): Promise<void> {
@@ -64,7 +79,7 @@ export function showLine(text: () => string): () => void {
 export function endOnClosedOutput(): void {
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
     if (error.code === 'EPIPE') process.exit(EXIT.OK);
-    throw error;
+    process.exit(showError(error, process.argv.includes('--json')));
   });
   process.stderr.on('error', () => {});
 }
@@ -104,5 +119,5 @@ export function showError(error: unknown, json: boolean): number {
     return EXIT.BUG;
   }
   note(json ? JSON.stringify({ error: shown }) : `error: ${shown.code} ${shown.message}`);
-  return EXIT.FAILED;
+  return errorStatus;
 }

@@ -2,12 +2,15 @@
  * The commands `scan` and `watch`: keys of a keyspace in their order, and what changes of them, a line each.
  * INVARIANT: a line is whole, and written before the next change is asked for: a reader that is slow slows the watch down, and nothing else.
  */
+
 import { type Command, Option } from 'commander';
 import type { RangeOptions, ScannedEntry, ScannedKey, Watch } from '../client/index.ts';
-import { keyJson, toJson } from '../common/text.ts';
+import { type Stored, scanStored, watchStored } from '../client/stored.ts';
+import { keyJson } from '../common/text.ts';
 import { type ClusterOptions, count, withClient, withCluster, withKeyspace } from './common-options.ts';
 import { operationsOn } from './key-commands.ts';
 import { EXIT, note, print } from './output.ts';
+import { shownValue } from './shown-value.ts';
 
 interface RangeFlags extends ClusterOptions, RangeOptions {
   readonly keyspace: string;
@@ -49,20 +52,17 @@ function isLine(text: string): boolean {
 }
 
 /** A value on one line: text as it is where that is a line, else JSON. */
-function valueText(value: unknown): string {
-  return typeof value === 'string' && isLine(value) ? value : toJson(value);
+function valueText(value: Stored): string {
+  const { json, bare } = shownValue(value);
+  return typeof bare === 'string' && isLine(bare) ? bare : json;
 }
 
 /** Returns what a scan has met as a line: JSON, or the key and a tab before its value. */
-export function entryLine(
-  entry: ScannedKey & { readonly value?: unknown },
-  keys: boolean,
-  json: boolean,
-): string {
-  const { key, keyBytes, version, expiresAt } = entry;
+function entryLine(entry: ScannedKey & { readonly value?: Stored | undefined }, json: boolean): string {
+  const { key, keyBytes, version, expiresAt, value: stored } = entry;
   const name = isLine(key) && !key.includes('\ufffd') ? key : keyJson(keyBytes);
-  if (!json) return keys ? name : `${name}\t${valueText(entry.value)}`;
-  const value = keys ? '' : `,"value":${toJson(entry.value)}`;
+  if (!json) return stored === undefined ? name : `${name}\t${valueText(stored)}`;
+  const value = stored === undefined ? '' : `,"value":${shownValue(stored).json}`;
   const expiry = expiresAt === null ? '' : `,"expiresAt":${expiresAt}`;
   return `{"key":${keyJson(keyBytes)}${value},"version":${version}${expiry}}`;
 }
@@ -76,21 +76,20 @@ async function scan(prefix: string, flags: ScanFlags): Promise<void> {
       return print(json ? `{"count":${found}}` : `${found}`);
     }
     const options = { ...boundsOf(flags), timeoutMs, reverse, ...(limit === undefined ? {} : { limit }) };
-    const found: AsyncIterable<ScannedKey | ScannedEntry> = keys
+    const found: AsyncIterable<ScannedKey | ScannedEntry<Stored>> = keys
       ? keyspace.keys(prefix, options)
-      : keyspace.scan(prefix, options);
-    for await (const entry of found) await print(entryLine(entry, keys, json));
+      : scanStored(keyspace.context, prefix, options);
+    for await (const entry of found) await print(entryLine(entry, json));
   });
 }
 
 async function tell(
-  changes: Watch,
-  { json, keys, limit = Number.POSITIVE_INFINITY }: WatchFlags,
+  changes: Watch<Stored>,
+  { json, limit = Number.POSITIVE_INFINITY }: WatchFlags,
 ): Promise<void> {
   let told = 0;
   for await (const { type, partition, initial, ...entry } of changes) {
-    const isPut = type === 'put';
-    const line = entryLine(entry, keys || !isPut, json);
+    const line = entryLine(entry, json);
     if (json) {
       const more = `"type":"${type}","partition":${partition},"initial":${initial},"token":"${changes.token}"`;
       await print(`{${more},${line.slice(1)}`);
@@ -105,7 +104,7 @@ async function watch(prefix: string, flags: WatchFlags): Promise<void> {
     const keyspace = operationsOn(client, flags.keyspace);
     const { from, snapshot, keys: keysOnly } = flags;
     const start = from === undefined ? { snapshot } : { from };
-    const changes = keyspace.watch(prefix, { ...boundsOf(flags), ...start, keysOnly });
+    const changes = watchStored(keyspace.context, prefix, { ...boundsOf(flags), ...start, keysOnly });
     const stop = (): void => changes.close();
     process.once('SIGINT', stop).once('SIGTERM', stop);
     try {

@@ -15,7 +15,7 @@ import { grpcConnector } from '../common/wire/connections.ts';
 import type { ScrubOrder } from '../common/wire/contract.ts';
 import { makeHello } from '../common/wire/handshake.ts';
 import { atCluster, clusterStatus, count, REACH_MS, withJson, withUrl } from './common-options.ts';
-import { EXIT, print, printJson, showError, showLine } from './output.ts';
+import { answerByStatus, EXIT, print, printJson, showError, showLine } from './output.ts';
 
 const POLL_MS = 250;
 /** A router that is away for longer than this ends the command, with what is known by then. */
@@ -242,7 +242,7 @@ What is damaged, or differs from a quorum, is replaced from the others, and this
 at the rate of their --scrub-bytes-per-second, and go on when this command is ended.
 
 Exit status: 0 if all replicas agree; 1 if any was damaged or differed, also if it was replaced since; 3 if something is
-not known.
+not known; 4 after an error.
 
 Examples:
   ringkeep scrub
@@ -257,6 +257,7 @@ export function addScrubCommand(program: Command, done: (status: number) => void
     .option('--timeout <ms>', 'wait no longer than this (default: as long as it takes)', timeoutMs)
     .option('--no-wait-repaired', 'do not wait until bad replicas have been replaced')
     .addHelpText('after', HELP)
+    .hook('preAction', answerByStatus)
     .action(async (flags: ScrubFlags) => {
       const shown = await runScrub(flags);
       if (flags.json) await printJson(shown);

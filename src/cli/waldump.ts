@@ -6,7 +6,7 @@ import { RingkeepError } from '../common/errors.ts';
 import { NodeDisk } from '../common/node-disk.ts';
 import { type DumpLine, dumpWal } from '../node/wal/dump.ts';
 import { count, withJson } from './common-options.ts';
-import { EXIT, print } from './output.ts';
+import { answerByStatus, EXIT, print } from './output.ts';
 
 interface WaldumpFlags {
   readonly partition?: number;
@@ -64,9 +64,10 @@ export function addWaldumpCommand(program: Command, done: (status: number) => vo
     .option('--partition <n>', 'records of this partition only', count(0, PARTITION_CEILING))
     .addHelpText(
       'after',
-      '\nThe status is 1 if any bytes are no record; the end of a log that is in use may look so.\n' +
+      '\nThe status is 1 if any bytes are no record; the end of a log that is in use may look so. It is 4 after an error.\n' +
         '\nExample:\n  ringkeep waldump ringkeep-data/n1 --partition 7\n',
     )
+    .hook('preAction', answerByStatus)
     .action(async (directory: string, flags: WaldumpFlags) => {
       const { disk, wal } = locate(directory);
       let bad = false;

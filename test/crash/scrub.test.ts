@@ -117,5 +117,5 @@ it('says which replica it could not compare, and begins anew with another router
   expect((await cluster.status(node)).replicas).toHaveLength(PARTITIONS);
   expect(node.pid).toBe(pid);
   const unknown = await runCommand(['scrub', '--partition', '99', '--url', cluster.url]);
-  expect(unknown).toMatchObject({ status: 1, stderr: expect.stringContaining('there is no partition 99') });
+  expect(unknown).toMatchObject({ status: 4, stderr: expect.stringContaining('there is no partition 99') });
 });

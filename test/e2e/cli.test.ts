@@ -134,7 +134,7 @@ describe('put, get and del', () => {
     expect(ok(await cluster.run(['get', 'stock:{tea}']))).toBe('-2\n');
     expect(JSON.parse(ok(await cluster.run(['get', 'order:{tea}'])))).toEqual({ amount: 2 });
     const apart = await cluster.run(['batch', '-'], lines(sell, { ...order, key: 'order:1' }));
-    expect(apart.status).toBe(1);
+    expect(apart.status).toBe(4);
     expect(apart.stderr).toMatch(/^error: CROSS_PARTITION .*\{tag\}/);
     expect((await cluster.run(['batch', '-'], '{')).stderr).toMatch(/line 1 is not JSON/);
   });
@@ -170,7 +170,7 @@ describe('put, get and del', () => {
     expect((await cluster.run(['put', 'c', '1', '--if-absent', '--if-exists'])).status).toBe(2);
     expect((await cluster.run(['put', 'c', '1', '--if-version', '0'])).status).toBe(2);
     const early = await cluster.run(['put', 'c', '1', '--if-absent', '--ack', 'leader']);
-    expect(early).toMatchObject({ status: 1, stdout: '' });
+    expect(early).toMatchObject({ status: 4, stdout: '' });
     expect(early.stderr).toMatch(/^error: CONDITION_UNSUPPORTED /);
   });
 });
@@ -390,7 +390,7 @@ describe('waldump', () => {
     expect(entries.length).toBeGreaterThan(0);
     expect(new Set(entries.map(({ partition }) => partition))).toEqual(new Set([3]));
     const nothing = await cluster.run(['waldump', root, '--json']);
-    expect(nothing.status).toBe(1);
+    expect(nothing.status).toBe(4);
     expect(JSON.parse(nothing.stderr)).toMatchObject({ error: { code: 'INVALID_ARGUMENT' } });
   });
 });
@@ -425,7 +425,7 @@ describe('a command line that makes no sense', () => {
 });
 
 describe('a cluster that is not there', () => {
-  it('is an operating error with its code and status 1, for every command', async () => {
+  it('is an operating error with its code and status, for every command', async () => {
     const file = join(root, 'one.jsonl');
     writeFileSync(file, '{"id":1}\n');
     for (const args of [
@@ -436,11 +436,11 @@ describe('a cluster that is not there', () => {
       ['import', file, '--key', 'id'],
     ]) {
       const { status, stdout, stderr } = await runCommand([...args, '--url', NOWHERE, '--json']);
-      expect({ args, status, stdout }).toEqual({ args, status: 1, stdout: '' });
+      expect({ args, status, stdout }).toEqual({ args, status: args[0] === 'get' ? 4 : 1, stdout: '' });
       expect(JSON.parse(stderr)).toMatchObject({ error: { code: 'UNAVAILABLE', outcome: 'not_applied' } });
     }
     const { status, stderr } = await runCommand(['get', 'k', '--url', NOWHERE]);
-    expect(status).toBe(1);
+    expect(status).toBe(4);
     expect(stderr).toMatch(/^error: UNAVAILABLE .*ECONNREFUSED.*ringkeep up/);
     const unknown = await runCommand(['get', 'k', '--url', 'ringkeep://name.invalid:7400']);
     expect(unknown.stderr).toMatch(
@@ -451,7 +451,7 @@ describe('a cluster that is not there', () => {
   it('is told apart from a node, at which no router answers', async () => {
     const url = `ringkeep://${cluster.node('n1').address}`;
     const { status, stderr } = await runCommand(['get', 'k', '--url', url]);
-    expect(status).toBe(1);
+    expect(status).toBe(4);
     expect(stderr).toMatch(/^error: UNAVAILABLE .*is a node, not a router/);
   });
 });
