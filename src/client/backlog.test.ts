@@ -76,6 +76,12 @@ describe('a burst', () => {
     expect((await results).filter(({ ok }) => ok).length).toBe(MANY);
   });
 
+  it('is not sent again while it stands in the queue of a slow cluster', async () => {
+    const { db, router, ends } = setUp({ requestTimeoutMs: 6_000 });
+    expect(await ends(times(FEW, () => db.get('k')))).toEqual({ ok: FEW });
+    expect(router.requests.length).toBe(FEW);
+  });
+
   it('has its time behind the loop that makes it', async () => {
     const { db, ends } = setUp();
     const early = vi.spyOn(performance, 'now').mockReturnValue(performance.now() - 2 * REQUEST_TIMEOUT_MS);

@@ -14,7 +14,7 @@ const ROOM_MIN = 32 * CLIENT_CALL_BYTES;
 const ROOM_MAX = 2_048 * CLIENT_CALL_BYTES;
 /** More partitions than these share the least room of so many. */
 const LANES_USUAL = 16;
-/** An answer is quick within this part of the operation's time; its first attempt is given up after a quarter. */
+/** An answer is quick within this part of the operation's time, well before an attempt is given up. */
 const QUICK_PART = 1 / 10;
 /** ... and within this, ms: what passes the lanes, as a renewal does, waits as long in the cluster. */
 const QUICK_MS_MAX = 1_000;

@@ -235,7 +235,9 @@ export class Engine implements RoutesHost, LinkSink {
     const now = this.now();
     const remainingMs = operation.deadline - now;
     const whole = operation.isWhole || operation.range !== null;
-    const attemptMs = attemptTimeMs(this.#options.retry, remainingMs, whole);
+    const usualMs = attemptTimeMs(this.#options.retry, remainingMs, whole);
+    // In a burst a late answer stands in a queue, which another attempt would only make longer.
+    const attemptMs = this.#admission.backlog.size > 0 ? Math.max(usualMs, remainingMs / 2) : usualMs;
     operation.attemptDeadline = now + attemptMs;
     operation.sentAt = now;
     operation.isHedged = false;
