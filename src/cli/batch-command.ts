@@ -14,7 +14,7 @@ import { type ClusterOptions, withClient, withCluster, withKeyspace } from './co
 import { requireFile } from './files.ts';
 import { compact, parseExact, sourceOf } from './json-source.ts';
 import { ackOption, ackOptions, durable, idempotencyOption } from './key-commands.ts';
-import { EXIT, note, print } from './output.ts';
+import { answerByStatus, EXIT, note, print } from './output.ts';
 import { isJson } from './values.ts';
 
 interface BatchFlags extends ClusterOptions {
@@ -92,5 +92,10 @@ export function addBatchCommand(program: Command, done: (status: number) => void
     .addOption(ackOption())
     .addOption(idempotencyOption())
     .addHelpText('after', HELP)
+    .addHelpText(
+      'after',
+      'Exit status: 0 if it was written; 1 if a condition did not hold; 4 after an error.\n',
+    )
+    .hook('preAction', answerByStatus)
     .action(async (file: string, flags: BatchFlags) => done(await batch(file, flags)));
 }

@@ -1,7 +1,6 @@
 /**
  * JSON as it is written. `JSON.parse` rounds numbers, so what is stored is cut from the text instead. All texts here are valid JSON.
  */
-import { randomUUID } from 'node:crypto';
 import { RingkeepError } from '../common/errors.ts';
 
 /** Returns where the string ends that begins at `from`: behind its closing quote. */
@@ -24,6 +23,11 @@ function betweenStrings(text: string, change: (part: string) => string): string 
     from = end;
   }
   return changed + change(text.slice(from));
+}
+
+/** Replaces the numbers of JSON. */
+export function replaceNumbers(text: string, replace: (digits: string) => string): string {
+  return betweenStrings(text, (part) => part.replace(/-?\d[\d.eE+-]*/g, replace));
 }
 
 /** Returns JSON without the space between its tokens. */
@@ -63,20 +67,17 @@ function isBig(digits: string): boolean {
   throw new RingkeepError('INVALID_ARGUMENT', text);
 }
 
-/** Begins the strings that carry big integers through `JSON.parse`. */
-const BIG = randomUUID();
-
 /**
  * Parses JSON with whole numbers beyond 2^53 as bigints and fractions as doubles. `revive` may replace each part.
  * @throws RingkeepError INVALID_ARGUMENT for a number beyond 64 bits, or nesting beyond the stack
  */
 export function parseExact(text: string, revive = (part: unknown) => part): unknown {
-  const quoted = betweenStrings(text, (part) =>
-    part.replace(/-?\d[\d.eE+-]*/g, (digits) => (isBig(digits) ? `"${BIG}${digits}"` : digits)),
-  );
+  // Begins the strings that carry big integers through `JSON.parse`.
+  const big = crypto.randomUUID();
+  const quoted = replaceNumbers(text, (digits) => (isBig(digits) ? `"${big}${digits}"` : digits));
   try {
     return JSON.parse(quoted, (_, part: unknown) =>
-      typeof part === 'string' && part.startsWith(BIG) ? BigInt(part.slice(BIG.length)) : revive(part),
+      typeof part === 'string' && part.startsWith(big) ? BigInt(part.slice(big.length)) : revive(part),
     );
   } catch (error) {
     throw error instanceof RangeError
