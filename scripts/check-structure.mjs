@@ -38,7 +38,7 @@ const PURE = [
   /^src\/client\/(retry-policy|sequences|sequence-windows|topology-view|routes)\.ts$/,
   /^src\/check\/(model|interpret|plan|search|brute-force|minimize|key-check|describe|timeline|told-changes)\.ts$/,
   /^src\/chaos\/(plan|figures|wholeness|breaches|verdict|summary|page)\.ts$/,
-  /^src\/common\/(errors|damage|batch-items|limits|topology|disk|bytes|crc32c|hash|held-bytes|random|read-view-id|replica-choice|replica-id|salt-hints|failure|scrub|text|history)\.ts$/,
+  /^src\/common\/(errors|damage|batch-items|limits|topology|disk|bytes|crc32c|hash|native-hash|xxh64|held-bytes|random|read-view-id|replica-choice|replica-id|salt-hints|failure|scrub|text|history)\.ts$/,
   /^src\/common\/report\//,
   /^src\/common\/wire\/(messages|peer-messages|contract|versions)\.ts$/,
   /^src\/node\/wal\/types\.ts$/,
@@ -66,14 +66,14 @@ const BANNED_IN_PURE = new Set([
 
 /** Library → the only files that may import it. */
 const OWNERS = [
-  [/^@grpc\/|^grpc-health-check$/, /^src\/common\/wire\//],
+  [/^@grpc\/|^grpc-health-check$|^protobufjs/, /^src\/common\/wire\//],
   [
     /^level$|^classic-level$/,
     /^src\/common\/(leveldb|node-disk)\.ts$|^src\/node\/level-store\.ts$|^src\/router\/embedded-topology-store\.ts$/,
   ],
   [
     /^node:fs$|^node:fs\/promises$/,
-    /^src\/common\/node-disk\.ts$|^src\/common\/tables\/files\.ts$|^src\/cli\/|^src\/testing\/(cluster|reminder)\.ts$|^src\/chaos\/(process|local-process|cluster|watch|tools|namespaces|mounts)\.ts$|^src\/chaos\/faults\/|^src\/common\/wire\/schema\.ts$|^bench\/(main|options|program|session|micro\/\w+|profile\/main)\.ts$|^bench\/servers\/|^bench\/compare\/(course|etcd|main|processes|redis|system)\.ts$|^bench\/(growth|moves|reads|salts)\/main\.ts$/,
+    /^src\/common\/node-disk\.ts$|^src\/common\/tables\/files\.ts$|^src\/cli\/|^src\/testing\/(cluster|reminder)\.ts$|^src\/chaos\/(process|local-process|cluster|watch|tools|namespaces|mounts)\.ts$|^src\/chaos\/faults\/|^bench\/(main|options|program|session|micro\/\w+|profile\/main)\.ts$|^bench\/servers\/|^bench\/compare\/(course|etcd|main|processes|redis|system)\.ts$|^bench\/(growth|moves|reads|salts)\/main\.ts$/,
   ],
   [/^abstract-level$/, /^src\/level\//],
   [/^snappy$/, /^src\/common\/tables\/block\.ts$/],

@@ -32,7 +32,7 @@ const PARTS: readonly (readonly [string, RegExp])[] = [
     'LevelDB',
     /\/dist\/node\/(level-store\.js$|store\/)|\/common\/tables\/|snappy|classic-level|abstract-level/,
   ],
-  ['checksums and hashes', /\/dist\/common\/(crc32c|hash)\.js$/],
+  ['checksums and hashes', /\/dist\/common\/(crc32c|hash|native-hash|xxh64)\.js$/],
   ['codecs', /\/dist\/common\/wire\/(\w+-codec|protobuf|sizes)\.js$/],
   ['streams of our own', /\/dist\/common\/wire\//],
   ['gRPC', /@grpc\//],

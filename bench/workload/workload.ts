@@ -3,7 +3,7 @@
  * names are YCSB's.
  * INVARIANT: the same seed and the same ends of inserts give the same operations.
  */
-import { hashBytes } from '#src/common/hash.ts';
+import { hashBytes } from '#src/common/native-hash.ts';
 import { createRandom, type Random } from '#src/common/random.ts';
 import {
   type Chooser,

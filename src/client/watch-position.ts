@@ -6,8 +6,8 @@
 import { pack, unpack } from 'msgpackr';
 import { asBuffer } from '../common/bytes.ts';
 import { RingkeepError } from '../common/errors.ts';
-import { hashBytes } from '../common/hash.ts';
 import { PARTITIONS_MAX } from '../common/limits.ts';
+import { xxh64 } from '../common/xxh64.ts';
 import type { Range } from './range.ts';
 
 /** Of one partition. */
@@ -25,7 +25,7 @@ type TokenRow = [partition: number, index: number, skip: number, cursor: Uint8Ar
 
 /** Tells one watch from others: a token goes on with the same keys of the same cluster only. */
 export function fingerprintOf(clusterId: string, keyspace: string, { from, to }: Range): string {
-  return hashBytes(pack([clusterId, keyspace, asBuffer(from), asBuffer(to)])).toString(36);
+  return xxh64(pack([clusterId, keyspace, asBuffer(from), asBuffer(to)])).toString(36);
 }
 
 /** Returns positions as text of letters, digits, `-` and `_`; some 10 characters for each partition. */

@@ -3,17 +3,12 @@
  * whole key; modulo the number of partitions. Golden vectors in hash.test.ts.
  * INVARIANT: never changes for an existing cluster; a change is a new protocol version.
  */
-import { xxh64 } from '@node-rs/xxhash';
 import { assert } from './errors.ts';
 import { PARTITIONS_MAX } from './limits.ts';
+import { xxh64 } from './xxh64.ts';
 
 const OPEN = 0x7b;
 const CLOSE = 0x7d;
-
-/** Returns xxHash64 (seed 0) of `bytes`, in [0, 2^64). */
-export function hashBytes(bytes: Uint8Array): bigint {
-  return xxh64(bytes);
-}
 
 /**
  * Returns the part of `key` that is hashed, as a view: what stands between the first `{` and the next `}` after it, if
@@ -28,7 +23,7 @@ export function hashTag(key: Uint8Array): Uint8Array {
 
 /** Returns the hash of a key, in [0, 2^64): xxHash64 of its hash tag. */
 export function hashKey(key: Uint8Array): bigint {
-  return hashBytes(hashTag(key));
+  return xxh64(hashTag(key));
 }
 
 /** Returns the partition of a key, in [0, partitions). `partitions` is in [1, PARTITIONS_MAX]. */

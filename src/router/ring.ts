@@ -6,7 +6,7 @@
  * Source: Karger et al., Consistent Hashing and Random Trees, STOC 1997.
  */
 import { assert } from '../common/errors.ts';
-import { hashBytes } from '../common/hash.ts';
+import { hashBytes } from '../common/native-hash.ts';
 
 /** A node on the ring. `weight` (default 1) multiplies its vnodes and its fair share. */
 export interface RingNode {

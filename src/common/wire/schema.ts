@@ -1,14 +1,10 @@
 /**
- * The schema: loads proto/ringkeep.proto at its first use and hands out its methods with the types of messages.ts. The file is found
- * from this module's own place (src/common/wire and dist/common/wire are equally deep), so it works from the sources,
- * from dist and from an installed package.
+ * The schema: the methods of proto/ringkeep.proto with the types of messages.ts, and which codec each of them has.
  * Decoded `bytes` are views of the received message: whoever keeps a small one for long copies it.
  * INVARIANT: a message that others stream to us has a bounded number of items when it is decoded (NodeMessage here,
  * ClientMessage in request-codec.ts), so that 16 MiB of empty ones do not become gigabytes of objects.
  */
-import { fileURLToPath } from 'node:url';
 import type { MethodDefinition, ServiceDefinition } from '@grpc/grpc-js';
-import { type AnyDefinition, loadSync, type PackageDefinition } from '@grpc/proto-loader';
 import { assert } from '../errors.ts';
 import { MESSAGE_ITEMS_MAX } from '../limits.ts';
 import type { AckDefaults } from '../topology.ts';
@@ -26,6 +22,7 @@ import type {
   SetAckRequest,
   StatusReply,
 } from './admin-messages.ts';
+import { readWelcome, writeHello } from './handshake-codec.ts';
 import type {
   ClientMessage,
   ControllerMessage,
@@ -44,19 +41,7 @@ import { peerBatchCodec } from './peer-codec.ts';
 import { tooMany } from './protobuf.ts';
 import { receiptCodec, serverMessageCodec } from './reply-codec.ts';
 import { clientMessageCodec, type GenericCodec, unaryRequestCodec } from './request-codec.ts';
-
-/** Absolute path of the schema file in the package. */
-export const PROTO_PATH = fileURLToPath(new URL('../../../proto/ringkeep.proto', import.meta.url));
-
-/** The proto-loader options that messages.ts describes the results of. */
-const LOADER_OPTIONS = {
-  keepCase: false,
-  longs: Number,
-  enums: String,
-  defaults: true,
-  arrays: true,
-  oneofs: true,
-} as const;
+import { messageCodec, service } from './schema-codec.ts';
 
 function lazy<T>(make: () => T): () => T {
   let made: T | undefined;
@@ -72,23 +57,6 @@ function lazyMembers<T>(makers: { readonly [Name in keyof T]: () => T[Name] }): 
   for (const name in makers)
     Object.defineProperty(members, name, { enumerable: true, get: lazy(makers[name]) });
   return members;
-}
-
-/** Everything in the schema by full name; the reflection service publishes it. */
-export const packageDefinition = lazy((): PackageDefinition => loadSync(PROTO_PATH, LOADER_OPTIONS));
-
-const PACKAGE = 'ringkeep.v1';
-
-function lookup(name: string): AnyDefinition {
-  const definition = packageDefinition()[`${PACKAGE}.${name}`];
-  assert(definition !== undefined, `the schema has no ${name}`);
-  return definition;
-}
-
-function service(name: string): ServiceDefinition {
-  const definition = lookup(name);
-  assert(!('format' in definition), `${name} is a service`);
-  return definition as ServiceDefinition;
 }
 
 /** A method with the types of its messages. */
@@ -143,24 +111,12 @@ function bounded<T>(deserialize: (bytes: Buffer) => T): (bytes: Buffer) => T {
   };
 }
 
-function messageCodec<T>(name: string): GenericCodec<T> {
-  const codec = lazy(() => {
-    const definition = lookup(name);
-    assert('serialize' in definition, `${name} is a message`);
-    return definition as unknown as GenericCodec<T>;
-  });
-  return {
-    serialize: (message) => codec().serialize(message),
-    deserialize: (bytes) => codec().deserialize(bytes),
-  };
-}
-
 /** Codec of the Failure in the trailer `ringkeep-failure-bin` of unary calls. */
 export const failureCodec = messageCodec<Failure>('Failure');
 
 const rare = {
-  hello: messageCodec<Hello>('Hello'),
-  welcome: messageCodec<Welcome>('Welcome'),
+  hello: { ...messageCodec<Hello>('Hello'), serialize: writeHello },
+  welcome: { ...messageCodec<Welcome>('Welcome'), deserialize: readWelcome },
   failure: failureCodec,
 };
 

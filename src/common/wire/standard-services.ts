@@ -3,11 +3,22 @@
  * most servers are never asked: each is loaded by its first call.
  */
 import { createRequire } from 'node:module';
+import { fileURLToPath } from 'node:url';
 import type { MethodDefinition, Server, UntypedHandleCall } from '@grpc/grpc-js';
+import type { PackageDefinition } from '@grpc/proto-loader';
 import type { HealthImplementation } from 'grpc-health-check';
-import { packageDefinition } from './schema.ts';
+import { DECODED_AS } from './schema-codec.ts';
 
 const load = createRequire(import.meta.url);
+
+/** Absolute path of the schema file; sources, dist and the package's build are equally deep. */
+export const PROTO_PATH = fileURLToPath(new URL('../../../proto/ringkeep.proto', import.meta.url));
+
+/** Reads everything in the schema file by full name, with the descriptors that reflection publishes. */
+export function packageDefinition(): PackageDefinition {
+  const library: typeof import('@grpc/proto-loader') = load('@grpc/proto-loader');
+  return library.loadSync(PROTO_PATH, DECODED_AS);
+}
 
 const HEALTH = {
   '/grpc.health.v1.Health/Check': 'unary',

@@ -5,7 +5,8 @@
  * INVARIANT: a record and the effects that it tells of are of one entry.
  */
 import { asBuffer } from '../../common/bytes.ts';
-import { hashBytes, hashTag } from '../../common/hash.ts';
+import { hashTag } from '../../common/hash.ts';
+import { hashBytes } from '../../common/native-hash.ts';
 import type { Request } from '../../common/wire/messages.ts';
 import { FINGERPRINT_BYTES } from './entry.ts';
 import { RECORD_MARK, userKey } from './layout.ts';

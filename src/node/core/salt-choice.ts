@@ -2,8 +2,9 @@
  * Which partitions hold the copies of a hot key: of each other node one that it leads, so that every copy is on a node of its own. A function of
  * the key and the topology; different keys have their copies on different nodes.
  */
-import { hashBytes } from '../../common/hash.ts';
+
 import { SALT_PROTOCOL } from '../../common/limits.ts';
+import { hashBytes } from '../../common/native-hash.ts';
 import type { PartitionRecord } from '../../common/topology.ts';
 import type { PeerProtocols } from './peer-protocols.ts';
 

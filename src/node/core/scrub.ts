@@ -7,8 +7,8 @@
  */
 import { NO_BYTES } from '../../common/bytes.ts';
 import type { DiskError } from '../../common/disk.ts';
-import { hashBytes } from '../../common/hash.ts';
 import { SCRUB_NEWS_MS } from '../../common/limits.ts';
+import { hashBytes } from '../../common/native-hash.ts';
 import type { Scrub } from '../../common/wire/messages.ts';
 import type { StoreRow, StoreView } from '../store.ts';
 import {

@@ -1,0 +1,15 @@
+import fc from 'fast-check';
+import { expect, it } from 'vitest';
+import { KEY_BYTES_MAX } from './limits.ts';
+import { hashBytes } from './native-hash.ts';
+import { xxh64 } from './xxh64.ts';
+
+it('gives what the native library gives, at every length and offset', () => {
+  const keys = fc.uint8Array({ minLength: KEY_BYTES_MAX, maxLength: KEY_BYTES_MAX });
+  fc.assert(
+    fc.property(keys, (key) => {
+      const parts = [key, ...Array.from({ length: 200 }, (_, length) => key.subarray(length, 2 * length))];
+      expect(parts.map(xxh64)).toEqual(parts.map(hashBytes));
+    }),
+  );
+});
