@@ -315,10 +315,13 @@ export function addKeyCommands(program: Command, done: (status: number) => void)
   withWrite(withConditions(withKeyspace(withCluster(putCommand))))
     .argument('<key>')
     .argument('<value>', 'the value; - reads it from stdin')
-    .option(
-      '--codec <codec>',
-      'msgpack, json, string or bytes (default: json if the value is JSON, else string, else bytes)',
-      parseCodec,
+    .addOption(
+      new Option(
+        '--codec <codec>',
+        'how it is stored (default: json if the value is JSON, else string, else bytes)',
+      )
+        .choices(['msgpack', 'json', 'string', 'bytes'])
+        .argParser(parseCodec),
     )
     .addOption(new Option('--ttl <time>', 'let it go after a time, as in 30s, 15m or 7d').argParser(parseTtl))
     .addHelpText(

@@ -1,44 +1,38 @@
 /**
- * The command line: names the commands, turns every way they can end into an exit status, and exits. What a command
+ * The command line: loads the command that is called, turns every way they can end into an exit status, and exits. What a command
  * does is in its own file.
  */
 import { readFileSync } from 'node:fs';
 import { Command, CommanderError } from 'commander';
-import { addAckCommand } from './ack.ts';
-import { addBatchCommand } from './batch-command.ts';
-import { addBenchCommand } from './bench.ts';
-import { addChaosCommand } from './chaos.ts';
-import { addCheckHistoryCommand } from './check-history.ts';
-import { addDamageCommand } from './damage.ts';
-import { addExportCommand } from './export.ts';
-import { addHotCommand } from './hot.ts';
-import { addImportCommand } from './import/command.ts';
-import { addKeyCommands } from './key-commands.ts';
-import { addDrainCommand, addForgetCommand } from './members.ts';
-import { addRebalanceCommand } from './moves.ts';
+import { rowsFor } from './commands.ts';
+import { dashHint } from './dash-hint.ts';
 import { EXIT, endOnClosedOutput, showError } from './output.ts';
-import { addRangeCommands } from './range-commands.ts';
-import { addSaltCommands } from './salt.ts';
-import { addScrubCommand } from './scrub.ts';
-import { addNodeCommand, addRouterCommand } from './service-commands.ts';
-import { addStatusCommand } from './status.ts';
-import { addUpCommand } from './up/command.ts';
-import { addScaleCommand } from './up/scale.ts';
-import { addWaldumpCommand } from './waldump.ts';
 
 function version(): string {
   const file = new URL('../../package.json', import.meta.url);
   return (JSON.parse(readFileSync(file, 'utf8')) as { version: string }).version;
 }
 
-async function buildProgram(argv: readonly string[], done: (status: number) => void): Promise<Command> {
-  const json = argv.includes('--json');
+/** Behind `--`, `--json` is a key or a value. */
+function wantsJson(argv: readonly string[]): boolean {
+  return argv.find((word) => word === '--json' || word === '--') === '--json';
+}
+
+/** Returns the program with the commands that `argv` (as `process.argv`) needs. `done` is told the exit status. */
+export async function buildProgram(
+  argv: readonly string[],
+  done: (status: number) => void,
+): Promise<Command> {
+  const json = wantsJson(argv);
+  const [name = '', ...args] = argv.slice(2);
+  let called: Command | undefined;
   const program = new Command('ringkeep')
     .description('A sharded, replicated key-value store.')
     .version(version())
     .exitOverride()
     .configureOutput({
-      outputError: (text, write) => {
+      outputError: (said, write) => {
+        const text = called === undefined ? said : said + dashHint(called, args, said);
         if (!json) return write(text);
         const message = text.replace(/^error: /, '').trim();
         write(`${JSON.stringify({ error: { code: 'INVALID_ARGUMENT', message } })}\n`);
@@ -49,28 +43,18 @@ async function buildProgram(argv: readonly string[], done: (status: number) => v
       'after',
       '\nExamples:\n  ringkeep up\n  ringkeep put user:1 \'{"name":"Ada"}\'\n  ringkeep get user:1\n  ringkeep status\n',
     );
-  addUpCommand(program, done);
-  addNodeCommand(program, done);
-  addRouterCommand(program, done);
-  addScaleCommand(program, done);
-  addStatusCommand(program, done);
-  addRebalanceCommand(program, done);
-  addDrainCommand(program, done);
-  addForgetCommand(program, done);
-  addHotCommand(program, done);
-  addSaltCommands(program, done);
-  addScrubCommand(program, done);
-  addDamageCommand(program, done);
-  addAckCommand(program, done);
-  addKeyCommands(program, done);
-  addBatchCommand(program, done);
-  addRangeCommands(program, done);
-  addImportCommand(program, done);
-  addExportCommand(program, done);
-  addWaldumpCommand(program, done);
-  addChaosCommand(program, done);
-  addCheckHistoryCommand(program, done);
-  await addBenchCommand(program, done, argv);
+  for (const add of await Promise.all(rowsFor(argv.slice(2)).map(({ load }) => load())))
+    await add(program, done);
+  for (const command of program.commands) {
+    if (command.registeredArguments.every(({ argChoices }) => argChoices !== undefined)) continue;
+    command.addHelpText(
+      'after',
+      'If an argument begins with a dash, write the options, then -- and the arguments.',
+    );
+    if ([command.name(), ...command.aliases()].includes(name)) called = command;
+  }
+  // Else `put flag --version` prints the version, writes nothing, and ends with 0.
+  if (called !== undefined && !/^(-V|--version)$/.test(args.join(' '))) program.enablePositionalOptions();
   return program;
 }
 
@@ -80,7 +64,7 @@ function usageStatus(error: CommanderError): number {
 }
 
 async function run(argv: readonly string[]): Promise<number> {
-  const json = argv.includes('--json');
+  const json = wantsJson(argv);
   let status: number = EXIT.OK;
   try {
     const program = await buildProgram(argv, (result) => {
@@ -98,7 +82,7 @@ async function run(argv: readonly string[]): Promise<number> {
 export async function main(argv: readonly string[]): Promise<void> {
   endOnClosedOutput();
   process.on('unhandledRejection', (error) => {
-    process.exit(showError(error, argv.includes('--json')));
+    process.exit(showError(error, wantsJson(argv)));
   });
   const status = await run(argv);
   // Pipes take what is written at their reader's pace; an exit before would cut it off.

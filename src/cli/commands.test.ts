@@ -1,0 +1,28 @@
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { Command } from 'commander';
+import { expect, it } from 'vitest';
+import { COMMANDS, rowsFor } from './commands.ts';
+
+it.each(COMMANDS)('the row of $names names what it adds', async ({ names, load }) => {
+  const program = new Command();
+  await (await load())(program, () => {});
+  const added = program.commands.flatMap((command) => [command.name(), ...command.aliases()]);
+  expect(names.toSorted()).toEqual(added.sort());
+});
+
+it('has a row for every command that a file defines', () => {
+  const defined = readdirSync(import.meta.dirname, { recursive: true, encoding: 'utf8' })
+    .filter((file) => /(?<!\.test)\.ts$/.test(file))
+    .flatMap(
+      (file) => readFileSync(join(import.meta.dirname, file), 'utf8').match(/(?<=\.command\(')[\w-]+/g) ?? [],
+    );
+  expect(defined).toContain('get');
+  expect(defined.filter((name) => !COMMANDS.some(({ names }) => names.includes(name)))).toEqual([]);
+});
+
+it('loads one row for a command and for its help, and all where all are named', () => {
+  for (const args of [['up'], ['help', 'up']]) expect(rowsFor(args)).toEqual([COMMANDS[0]]);
+  for (const args of [[], ['--help'], ['help'], ['gte'], ['completion', 'zsh']])
+    expect(rowsFor(args)).toBe(COMMANDS);
+});

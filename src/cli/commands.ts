@@ -1,0 +1,58 @@
+/**
+ * The table of commands: which file has which, in the order of the help. A call loads the one file that it needs.
+ * INVARIANT: a row names exactly what its function adds, aliases too; commands.test.ts holds it.
+ */
+import type { Command } from 'commander';
+
+/** Adds commands to the program. `done` is told the exit status. */
+export type AddCommands = (program: Command, done: (status: number) => void) => void | Promise<void>;
+
+export interface CommandRow {
+  readonly names: readonly string[];
+  readonly load: () => Promise<AddCommands>;
+  readonly isQuick: boolean;
+}
+
+/** Commands that run from the modules in dist. */
+function plain(names: string, load: CommandRow['load']): CommandRow {
+  return { names: names.split(' '), load, isQuick: false };
+}
+
+/** Commands that run from one bundle (scripts/package/quick-commands.mjs). They import no library but commander and those of the SDK. */
+function quick(names: string, load: CommandRow['load']): CommandRow {
+  return { names: names.split(' '), load, isQuick: true };
+}
+
+// biome-ignore format: a row a line
+export const COMMANDS: readonly CommandRow[] = [
+  plain('up', async () => (await import('./up/command.ts')).addUpCommand),
+  plain('node', async () => (await import('./service-commands.ts')).addNodeCommand),
+  plain('router', async () => (await import('./service-commands.ts')).addRouterCommand),
+  plain('scale', async () => (await import('./up/scale.ts')).addScaleCommand),
+  quick('status', async () => (await import('./status.ts')).addStatusCommand),
+  quick('rebalance', async () => (await import('./moves.ts')).addRebalanceCommand),
+  quick('drain', async () => (await import('./members.ts')).addDrainCommand),
+  quick('forget', async () => (await import('./members.ts')).addForgetCommand),
+  quick('hot', async () => (await import('./hot.ts')).addHotCommand),
+  quick('salt unsalt', async () => (await import('./salt.ts')).addSaltCommands),
+  quick('scrub', async () => (await import('./scrub.ts')).addScrubCommand),
+  quick('damage', async () => (await import('./damage.ts')).addDamageCommand),
+  quick('ack', async () => (await import('./ack.ts')).addAckCommand),
+  quick('put get incr add expire persist del delete', async () => (await import('./key-commands.ts')).addKeyCommands),
+  quick('batch', async () => (await import('./batch-command.ts')).addBatchCommand),
+  quick('scan watch', async () => (await import('./range-commands.ts')).addRangeCommands),
+  plain('import', async () => (await import('./import/command.ts')).addImportCommand),
+  plain('export', async () => (await import('./export.ts')).addExportCommand),
+  plain('waldump', async () => (await import('./waldump.ts')).addWaldumpCommand),
+  plain('chaos', async () => (await import('./chaos.ts')).addChaosCommand),
+  plain('check-history', async () => (await import('./check-history.ts')).addCheckHistoryCommand),
+  plain('bench', async () => (await import('./bench.ts')).addBenchCommand),
+  plain('completion', async () => (await import('./completion/command.ts')).addCompletionCommand),
+];
+
+/** Returns the rows that a call needs: that of its command; all for the help, for completion, and to suggest one for a mistyped name. */
+export function rowsFor(args: readonly string[]): readonly CommandRow[] {
+  const name = (args[0] === 'help' ? args[1] : args[0]) ?? '';
+  const row = COMMANDS.find(({ names }) => names.includes(name));
+  return row === undefined || name === 'completion' ? COMMANDS : [row];
+}

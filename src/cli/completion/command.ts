@@ -1,0 +1,27 @@
+/** The command `completion`: prints a shell's script for all commands of the program. It installs nothing. */
+import { Argument, type Command } from 'commander';
+import { EXIT, print } from '../output.ts';
+import { outlineOf } from './outline.ts';
+import { SCRIPTS } from './scripts.ts';
+
+const HELP = `
+Examples:
+  ringkeep completion bash > ~/.ringkeep.bash     # in ~/.bashrc: source ~/.ringkeep.bash
+  ringkeep completion zsh > ~/.ringkeep.zsh       # in ~/.zshrc, after compinit: source ~/.ringkeep.zsh
+  ringkeep completion fish > ~/.config/fish/completions/ringkeep.fish
+
+Write the file again after an upgrade.
+`;
+
+/** Adds the command `completion`. `done` is told the exit status. */
+export function addCompletionCommand(program: Command, done: (status: number) => void): void {
+  program
+    .command('completion')
+    .description('print a script that lets a shell complete commands and options')
+    .addArgument(new Argument('<shell>', 'the shell').choices(Object.keys(SCRIPTS)))
+    .addHelpText('after', HELP)
+    .action(async (shell: keyof typeof SCRIPTS) => {
+      await print(SCRIPTS[shell](outlineOf(program)));
+      done(EXIT.OK);
+    });
+}

@@ -1,0 +1,62 @@
+/**
+ * What to say when a key, a value or a file's name begins with a dash and was taken for an option: the same call with `--` in it.
+ * INVARIANT: a call is shown only if the command takes its arguments.
+ */
+import { type Argument, type Command, InvalidArgumentError } from 'commander';
+
+/** Returns a word as it is typed into bash, zsh or fish. */
+export function shellWord(word: string): string {
+  if (/^[\w@+:,./-][\w@%+=:,./-]*$/.test(word)) return word;
+  // Backslashes outside of the quotes too: fish reads them inside.
+  return `'${word.replace(/['\\]/g, "'\\$&'")}'`;
+}
+
+/** Parts the options that the command knows, each with its value, from all other words. */
+function part(command: Command, args: readonly string[]): { options: string[][]; others: string[] } {
+  const find = (flag: string | undefined) =>
+    command.options.find(({ long, short }) => flag === long || flag === short);
+  const options: string[][] = [];
+  const others: string[] = [];
+  const rest = [...args];
+  for (let word = rest.shift(); word !== undefined && word !== '--'; word = rest.shift()) {
+    const option = find(word);
+    const lacksValue = option?.required === true && rest.length === 0;
+    if (option === undefined && find(word.split('=')[0])?.required) options.push([word]);
+    else if (option === undefined || lacksValue) others.push(word);
+    else options.push([word, ...rest.splice(0, option.required ? 1 : 0)]);
+  }
+  return { options, others: [...others, ...rest] };
+}
+
+function takes(argument: Argument | undefined, word: string): boolean {
+  try {
+    argument?.parseArg?.(word, undefined);
+    return argument !== undefined;
+  } catch (error) {
+    if (error instanceof InvalidArgumentError) return false;
+    throw error;
+  }
+}
+
+/** Returns lines to add to commander's `message` about `args`, the words behind the command's name; empty if `--` would not help. */
+export function dashHint(command: Command, args: readonly string[], message: string): string {
+  if (!/^error: (unknown option|missing required argument|option .* argument missing)/.test(message))
+    return '';
+  const wanted = command.registeredArguments;
+  const needed = wanted.filter(({ required }) => required).length;
+  const { options, others } = part(command, args);
+  // As in `put flag --if-absent`: what is missing may be the last option that has no value.
+  const flag = options.findLastIndex((words) => words.length === 1 && !words[0]!.includes('='));
+  if (others.length > 0 && others.length === needed - 1 && flag >= 0) {
+    const [word = ''] = options.splice(flag, 1).flat();
+    others.splice(args.indexOf(word) < args.indexOf(others[0]!) ? 0 : others.length, 0, word);
+  }
+  const argumentAt = (at: number) => wanted[at] ?? wanted.find(({ variadic }) => variadic);
+  const dashed = others.findIndex((word) => /^-./s.test(word));
+  if (dashed < 0 || others.length < needed || !others.every((word, at) => takes(argumentAt(at), word)))
+    return '';
+  // Among any number of arguments, a mistyped option and its value would pass for two more.
+  if (others.length > wanted.length && message.includes('(Did you mean')) return '';
+  const call = ['ringkeep', command.name(), ...options.flat(), '--', ...others].map(shellWord).join(' ');
+  return `If '${others[dashed]}' is the ${argumentAt(dashed)!.name()}, write -- before the arguments:\n  ${call}\n`;
+}
