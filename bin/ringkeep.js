@@ -8,26 +8,64 @@
 
 const { existsSync } = require('node:fs');
 const { join } = require('node:path');
-const { setFlagsFromString } = require('node:v8');
 
 const NODE_MIN = [20, 19];
+/** A quick command that is still running after this is one that moves much, or runs until it is interrupted. */
+const LONG_RUN_MS = 1000;
+const HEAP_GROWING_PERCENT = 400;
 
 const [major, minor] = process.versions.node.split('.').map(Number);
-const entry = join(__dirname, '..', 'dist', 'cli', 'main.js');
+const args = process.argv.slice(2);
+const quick = join(__dirname, '..', 'dist', 'quick');
+
+/**
+ * V8 marks all of a heap again when it has grown by a part of itself, and counts the buffers of messages and values in.
+ * Heaps are small here, so with large values that was five times a second: nearly half of the CPU (docs/BENCHMARKS.md).
+ * Once a flag is set, V8 refuses code that was cached without it, that of Node's own modules too.
+ */
+function letHeapGrow(percent) {
+  require('node:v8').setFlagsFromString(`--heap-growing-percent=${percent}`);
+}
+
+function runQuick() {
+  const bundle = require('./code-cache.js').loadCached(join(quick, 'main.cjs'), args[0]);
+  let isLong = false;
+  setTimeout(() => {
+    isLong = true;
+    letHeapGrow(HEAP_GROWING_PERCENT);
+  }, LONG_RUN_MS).unref();
+  process.on('exit', (status) => {
+    // The help and a refused call compile too little of what the next call needs.
+    if (status > 1 || args.includes('--help') || args.includes('-h')) return;
+    // V8's default, with which the next call begins.
+    if (isLong) letHeapGrow(0);
+    bundle.save();
+  });
+  bundle.exports.main(process.argv);
+}
+
+function runPlain() {
+  // Each fdatasync and each LevelDB call holds a thread while it waits for the disk; libuv's default is four.
+  process.env.UV_THREADPOOL_SIZE = process.env.UV_THREADPOOL_SIZE || '8';
+  letHeapGrow(HEAP_GROWING_PERCENT);
+  import('../dist/cli/main.js').then(({ main }) => main(process.argv));
+}
 
 if (major < NODE_MIN[0] || (major === NODE_MIN[0] && minor < NODE_MIN[1])) {
   process.stderr.write(
     `error: ringkeep needs Node.js ${NODE_MIN.join('.')} or newer; this is ${process.versions.node}\n`,
   );
   process.exitCode = 1;
-} else if (!existsSync(entry)) {
+} else if (!existsSync(join(quick, 'names.json'))) {
   process.stderr.write('error: ringkeep is not built yet; run `npm run build` first\n');
   process.exitCode = 1;
+} else if (args[0] === '--version' || args[0] === '-V') {
+  process.stdout.on('error', (error) => {
+    if (error.code !== 'EPIPE') throw error;
+  });
+  process.stdout.write(`${require('../package.json').version}\n`);
+} else if (require('../dist/quick/names.json').includes(args[0])) {
+  runQuick();
 } else {
-  // Each fdatasync and each LevelDB call holds a thread while it waits for the disk; libuv's default is four.
-  process.env.UV_THREADPOOL_SIZE = process.env.UV_THREADPOOL_SIZE || '8';
-  // V8 marks all of a heap again when it has grown by a part of itself, and counts the buffers of messages and values in.
-  // Heaps are small here, so with large values that was five times a second: nearly half of the CPU (docs/BENCHMARKS.md).
-  setFlagsFromString('--heap-growing-percent=400');
-  import('../dist/cli/main.js').then(({ main }) => main(process.argv));
+  runPlain();
 }

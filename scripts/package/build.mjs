@@ -5,6 +5,8 @@
 import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { build } from 'rolldown';
+import { bundleable } from './bundleable.mjs';
+import { buildQuickCommands } from './quick-commands.mjs';
 
 const DIST = join(import.meta.dirname, '../../dist');
 const OUT = join(DIST, 'package');
@@ -15,7 +17,6 @@ const ENTRIES = ['client', 'keyv', 'level', 'testing'];
 const TIMERS = ['Timeout', 'Interval', 'Immediate'].flatMap((kind) => [`set${kind}`, `clear${kind}`]);
 /** Libraries that are loaded at their first use, with the names that are imported. */
 const LAZY = {
-  '@grpc/proto-loader': ['loadSync'],
   level: ['Level'],
   pino: ['pino'],
   'prom-client': ['collectDefaultMetrics', 'Counter', 'Gauge', 'Histogram', 'Registry'],
@@ -67,8 +68,8 @@ rmSync(OUT, { recursive: true, force: true });
 const { output } = await build({
   input: Object.fromEntries(ENTRIES.map((name) => [name, join(DIST, name, 'index.js')])),
   platform: 'node',
-  external: [/^@node-rs\//, 'abstract-level', 'msgpackr'],
-  plugins: [standIns],
+  external: [/^@node-rs\//, '@grpc/proto-loader'],
+  plugins: [standIns, bundleable],
   checks: { pluginTimings: false },
   transform: {
     inject: {
@@ -96,7 +97,6 @@ const { output } = await build({
   },
 });
 writeFileSync(join(CJS, 'package.json'), '{ "type": "commonjs" }\n');
-writeFileSync(join(OUT, 'LICENSES.txt'), licensesOf(output).join('\n\n'));
 const copied = new Set();
 for (const { name, exports } of output.filter(({ isEntry }) => isEntry)) {
   copyTypes(`${name}/index.d.ts`, copied);
@@ -107,3 +107,6 @@ for (const { name, exports } of output.filter(({ isEntry }) => isEntry)) {
   );
   writeFileSync(join(OUT, `${name}.d.ts`), `export * from './cjs/types/${name}/index.js';\n`);
 }
+const quick = await buildQuickCommands();
+// Last: prepare.mjs knows a finished build by it.
+writeFileSync(join(OUT, 'LICENSES.txt'), licensesOf([...output, ...quick]).join('\n\n'));

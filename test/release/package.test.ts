@@ -40,7 +40,7 @@ describe('the packed package', () => {
     const folders = ['bin', 'deploy', 'dist', 'docs', 'proto'];
     const files = ['CHANGELOG.md', 'LICENSE', 'README.md', 'package.json'];
     expect(new Set(paths.map((path) => path.split('/')[0]))).toEqual(new Set([...folders, ...files]));
-    expect(paths.filter((path) => /\.test\.|\.tsbuildinfo$/.test(path))).toEqual([]);
+    expect(paths.filter((path) => /\.test\.|\.tsbuildinfo$|\.v8$/.test(path))).toEqual([]);
   });
 
   it('runs as `npx ringkeep` where it is installed', { timeout: 120_000 }, async () => {

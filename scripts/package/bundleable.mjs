@@ -1,0 +1,27 @@
+/**
+ * A plugin that lets the package's build survive a user's bundler. In an ES module made by esbuild, `require` of one of Node's modules
+ * throws: so the build asks `process` for them, and has a copy of each library that would fail there.
+ */
+import { isBuiltin } from 'node:module';
+
+/** Libraries that are shared with the user's program where they can be loaded, each with the entry of its copy, which has no add-on. */
+const SHARED = { msgpackr: 'msgpackr/pack', 'abstract-level': 'abstract-level' };
+
+export const bundleable = {
+  name: 'bundleable',
+  resolveId(id, importer) {
+    if (id.startsWith('copy:')) return this.resolve(SHARED[id.slice('copy:'.length)], import.meta.filename);
+    if (!Object.hasOwn(SHARED, id) || importer === import.meta.filename) return null;
+    return importer.startsWith('\0shared:') ? { id, external: true } : `\0shared:${id}`;
+  },
+  load(id) {
+    if (!id.startsWith('\0shared:')) return null;
+    const name = id.slice('\0shared:'.length);
+    return `try { module.exports = require('${name}'); } catch { module.exports = require('copy:${name}'); }`;
+  },
+  // Node 21 to 22.2 lacks getBuiltinModule.
+  renderChunk: (code) =>
+    code.replace(/(?<![\w$.])require\("([\w:/]+)"\)/g, (call, id) =>
+      isBuiltin(id) ? `(process.getBuiltinModule?.("${id}") ?? ${call})` : call,
+    ),
+};

@@ -1,0 +1,120 @@
+/** What makes short commands quick: what they load, and the code cache. Their times are measured by scripts/measure-start.mjs. */
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { basename, join } from 'node:path';
+import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest';
+import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
+import { runProgram } from '../support/command.ts';
+import { ROOT } from '../support/user-project.ts';
+
+const TELL_LOADED = `process.on('exit', () => require('fs').writeFileSync(__dirname + '/loaded.json',
+  JSON.stringify({ files: Object.keys(require.cache).slice(1), builtIn: process.moduleLoadList })));`;
+
+let cluster: OperatedCluster;
+/** A copy of the package without node_modules, and of dist with nothing but the bundle. */
+let folder: string;
+let cache: string;
+
+beforeAll(async () => {
+  cluster = await sharedCluster({ nodes: 1 });
+  await cluster.connect().put('a', 'value');
+});
+afterAll(() => cluster.close());
+beforeEach(() => {
+  folder = mkdtempSync(join(tmpdir(), 'ringkeep-start-'));
+  cache = join(folder, 'dist/quick/cache/get.v8');
+  for (const part of ['bin', 'package.json', 'dist/quick/main.cjs', 'dist/quick/names.json'])
+    cpSync(join(ROOT, part), join(folder, part), { recursive: true });
+});
+afterEach(() => rmSync(folder, { recursive: true }));
+
+async function run(args: string[], preload = '', flags: string[] = []): Promise<string> {
+  writeFileSync(join(folder, 'preload.cjs'), preload);
+  const call = [...flags, '-r', './preload.cjs', 'bin/ringkeep.js', ...args];
+  const env = { RINGKEEP_URL: cluster.url, HOME: folder };
+  const { stdout, ...rest } = await runProgram(process.execPath, call, { cwd: folder, env });
+  expect(rest).toEqual({ status: 0, stderr: '' });
+  return stdout;
+}
+
+async function loadedBy(...args: string[]): Promise<{ files: string[]; builtIn: string[] }> {
+  await run(args, TELL_LOADED);
+  const { files, builtIn } = JSON.parse(readFileSync(join(folder, 'loaded.json'), 'utf8'));
+  return { files: files.map((file: string) => basename(file)), builtIn };
+}
+
+/** Runs a `get`; tells whether it wrote the cache, which it does unless V8 took that. */
+async function writesCache(preload = '', flags: string[] = []): Promise<boolean> {
+  if (existsSync(cache)) utimesSync(cache, 0, 0);
+  expect(await run(['get', 'a'], preload, flags)).toBe('value\n');
+  return existsSync(cache) && statSync(cache).mtimeMs > 0;
+}
+
+it('--version loads package.json alone', async () => {
+  expect((await loadedBy('--version')).files).toEqual(['ringkeep.js', 'package.json']);
+});
+
+it('get loads one bundle, which has nothing of a server', async () => {
+  const { files, builtIn } = await loadedBy('get', 'a');
+  expect(files).toEqual(['ringkeep.js', 'names.json', 'code-cache.js']);
+  expect(builtIn).toContain('NativeModule http2');
+  expect(builtIn).not.toContain('NativeModule child_process');
+  const bundle = readFileSync(join(folder, 'dist/quick/main.cjs'), 'utf8');
+  const parts = ['makeBidiStreamRequest', 'bindAsync', 'NodeCore'];
+  expect(parts.filter((part) => bundle.includes(part))).toEqual(['makeBidiStreamRequest']);
+});
+
+it('behind --, an option is a key or a value', async () => {
+  expect(await run(['put', '--', '--json', '--version'])).toMatch(/^wrote --json/);
+  expect(await run(['get', '--', '--json'])).toBe('--version\n');
+});
+
+it('the bundle finds a cluster by the name of its host', async () => {
+  expect(await run(['get', 'a', '--url', cluster.url.replace('127.0.0.1', 'localhost')])).toBe('value\n');
+});
+
+it('the code cache is written once, and again if it is damaged, empty, or of other flags or another Node', async () => {
+  expect([await writesCache(), await writesCache()]).toEqual([true, false]);
+  writeFileSync(cache, readFileSync(cache).fill(0xff, 1_000, 2_000));
+  expect(await writesCache()).toBe(true);
+  writeFileSync(cache, '');
+  expect(await writesCache()).toBe(true);
+  expect(await writesCache('', ['--no-opt'])).toBe(true);
+  expect(await writesCache("Object.defineProperty(process, 'version', { value: 'v99' })", ['--no-opt'])).toBe(
+    true,
+  );
+});
+
+it('the code cache of a long run serves a short one', async () => {
+  const firstTimerAtOnce = `const real = setTimeout;
+    setTimeout = (then) => { setTimeout = real; return real(then, 0); };`;
+  expect([await writesCache(firstTimerAtOnce), await writesCache()]).toEqual([true, false]);
+});
+
+it('the code cache of another source of the same length is not used', async () => {
+  expect(await writesCache()).toBe(true);
+  const bundle = join(folder, 'dist/quick/main.cjs');
+  writeFileSync(bundle, readFileSync(bundle, 'utf8').replace('"print JSON"', '"PRINT JSON"'));
+  expect(await run(['get', '--help'])).toContain('PRINT JSON');
+});
+
+it("the code cache goes to the user's directory if the package cannot be written, or nowhere", async () => {
+  // Files in the place of the directories stop root too.
+  writeFileSync(join(folder, 'dist/quick/cache'), '');
+  writeFileSync(join(folder, '.cache'), '');
+  cache = join(folder, '.cache/ringkeep/get.v8');
+  expect(await writesCache()).toBe(false);
+  rmSync(join(folder, '.cache'));
+  mkdirSync(join(folder, '.cache'));
+  expect([await writesCache(), await writesCache()]).toEqual([true, false]);
+});

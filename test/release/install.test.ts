@@ -1,0 +1,65 @@
+/** The quick start of the README as it stands there, in an empty project that has installed Ringkeep from git or from the tarball. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { afterAll, beforeAll, expect, inject, it, onTestFinished } from 'vitest';
+import { INSTALL_MS, makeProject, ROOT, runIn } from '../support/user-project.ts';
+
+const QUICK_START = readFileSync(join(ROOT, 'README.md'), 'utf8').split('## Quick start')[1]!;
+const block = (language: string) => QUICK_START.split(`\`\`\`${language}\n`)[1]!.split('```')[0]!;
+
+/** A repository of the files as they are now, committed or not. */
+let clone: string;
+
+beforeAll(async () => {
+  clone = mkdtempSync(join(tmpdir(), 'ringkeep-clone-'));
+  const git = (...args: string[]) =>
+    runIn(clone, 'git', ['-c', 'user.name=test', '-c', 'user.email=test@example.com', ...args]);
+  await git('init');
+  await git('--work-tree', ROOT, 'add', '--all');
+  await git('commit', '--no-gpg-sign', '-m', 'All files');
+  await git('checkout', '.');
+}, INSTALL_MS);
+afterAll(() => rmSync(clone, { recursive: true, force: true }), INSTALL_MS);
+
+it.each(['git', 'the tarball'])(
+  'the quick start runs from %s',
+  { timeout: 2 * INSTALL_MS },
+  async (source) => {
+    const cwd = await makeProject(source === 'git' ? `git+file://${clone}` : inject('packed').file);
+    const args = ['--no-install', 'ringkeep', 'up', '--json', '--port', '0', '--log-level', 'error'];
+    const up = spawn('npx', args, { cwd, detached: true, stdio: ['ignore', 'pipe', 'inherit'] });
+    const closed = once(up, 'close');
+    onTestFinished(async () => {
+      // As Ctrl-C does: npx passes no signal on.
+      if (up.exitCode === null) process.kill(-up.pid!, 'SIGINT');
+      await closed;
+      rmSync(cwd, { recursive: true });
+    }, INSTALL_MS);
+    const [line] = await Promise.race([once(createInterface({ input: up.stdout }), 'line'), closed]);
+    const { url } = JSON.parse(line);
+    expect(url).toMatch(/^ringkeep:/);
+
+    writeFileSync(join(cwd, 'users.jsonl'), '{"id":1,"name":"Alan"}\n');
+    writeFileSync(join(cwd, 'users.csv'), 'id,name\n1,Alan\n');
+    const printed = await runIn(cwd, 'env', [`RINGKEEP_URL=${url}`, 'sh', '-ec', block('sh')]);
+    expect(printed).toContain('\n{"name":"Ada"}\n');
+    writeFileSync(join(cwd, 'code.mjs'), block('js').replace(/ringkeep:\/\/[^']+/, url));
+    expect(await runIn(cwd, process.execPath, ['code.mjs'])).toContain("{ name: 'Ada' }");
+  },
+);
+
+it('`npm ci --omit=dev` passes without a build', { timeout: INSTALL_MS }, async () => {
+  await runIn(clone, 'npm', ['ci', '--omit=dev', '--prefer-offline']);
+  expect(existsSync(join(clone, 'dist'))).toBe(false);
+});
+
+it('`prepare` leaves a build alone', { timeout: INSTALL_MS }, async () => {
+  const builtAt = () => statSync(join(ROOT, 'dist/package/client.js')).mtimeMs;
+  const before = builtAt();
+  await runIn(ROOT, 'npm', ['run', 'prepare']);
+  expect(builtAt()).toBe(before);
+});
