@@ -60,7 +60,7 @@ export function withCluster(command: Command, timeoutMs: number = REQUEST_TIMEOU
   return withJson(
     withUrl(command).option(
       '--timeout <ms>',
-      'time of one request',
+      'how long one request may take, with its retries',
       count(1, REQUEST_TIMEOUT_MS_MAX),
       timeoutMs,
     ),
@@ -78,6 +78,7 @@ function reasonOf(error: RingkeepError): string {
   while (innermost.cause instanceof RingkeepError) innermost = innermost.cause;
   return describe(innermost)
     .replace(/^UNAVAILABLE: /, '')
+    .replace(/No connection established\. Last error: (Error: )?/, '')
     .replace(/[\s.]*(Resolution note:)?\s*$/, '');
 }
 
@@ -92,7 +93,7 @@ export function unreachable(url: string, error: RingkeepError): RingkeepError {
 }
 
 /**
- * Runs `use` with a connected client and closes it afterwards.
+ * Runs `use` with a connected client and closes it afterwards. `use` waits for every operation that it starts.
  * @throws RingkeepError UNAVAILABLE when the cluster cannot be reached, and what `use` throws
  */
 export async function withClient<T>(
@@ -109,7 +110,8 @@ export async function withClient<T>(
   }
   try {
     const result = await use(client);
-    await client.close();
+    // Most commands have exited by then, which ends the connection at no cost; closing it is a tenth of their time.
+    setImmediate(() => client.close());
     return result;
   } catch (error) {
     client.destroy();

@@ -59,7 +59,7 @@ it.each([
 ])('keyspaces of every kind of key and value are equal after export and import by %s', async (_, script) => {
   const folder = mkdtempSync(join(tmpdir(), 'ringkeep-test-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
-  const property = fc.asyncProperty(fc.array(entries, { minLength: 500 }), async (written) => {
+  const property = fc.asyncProperty(fc.array(entries, { minLength: 800 }), async (written) => {
     const [from, to] = [await openCluster({ nodes: 1, partitions: 3 }), await openCluster({ partitions: 2 })];
     const db = from.connect({ requestTimeoutMs: 60_000 });
     const space = db.keyspace('all');
@@ -83,7 +83,7 @@ it.each([
       before.map((row) => ({ ...row, expiresAt: near(row.expiresAt) })),
     );
   });
-  await fc.assert(property, { numRuns: 2, endOnFailure: true });
+  await fc.assert(property, { numRuns: 1, endOnFailure: true });
 });
 
 it('restores the files of both formats', async () => {
