@@ -80,14 +80,15 @@ const cliSources = files
   .map(read)
   .join('\n');
 const flags = new Set(['--help', '--version']);
-for (const [, flag] of cliSources.matchAll(/(?:ption\(\s*|')'?(--[a-z][a-z-]*)/g)) flags.add(flag);
+for (const [, flag] of cliSources.matchAll(/(?:ption\(\s*|')'?(?:-[a-z], )?(--[a-z][a-z-]*)/g))
+  flags.add(flag);
 const commands = new Set(['help']);
 for (const [, name] of cliSources.matchAll(/\.(?:command|alias)\('([a-z-]+)'\)/g)) commands.add(name);
 
 function checkCommandLine(file, number, command, rest) {
   if (command !== undefined && !commands.has(command))
     say(file, number, `there is no command "ringkeep ${command}"`);
-  for (const [, flag] of rest.matchAll(/(?:^|\s)(--[a-z][a-z-]*)/g)) {
+  for (const [, flag] of rest.split(' -- ')[0].matchAll(/(?:^|\s)(--[a-z][a-z-]*)/g)) {
     if (!flags.has(flag)) say(file, number, `there is no flag ${flag}`);
   }
 }

@@ -6,7 +6,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 
 /** What build.mjs writes last. */
-const isBuilt = existsSync('dist/package/LICENSES.txt');
+const isBuilt = existsSync('dist/package/LICENSES.txt') && existsSync('dist/quick/names.json');
 /** npm tells scripts of --omit=dev by NODE_ENV. */
 const lacksTools = process.env.NODE_ENV === 'production' && !existsSync('node_modules/rolldown');
 

@@ -99,12 +99,13 @@ describe('the trace of an operation', () => {
   });
 
   it('has the error of a failed one, before it ends, and the caller gets the same', async () => {
-    const { db } = setUp(Number.POSITIVE_INFINITY);
+    const { db, router } = setUp();
+    router.script = (request, session) => session.reply(refusal(request, 'VALUE_TOO_LARGE'));
     const seen = collect();
-    const error = await errorOf(db.put('k', 1, { timeoutMs: 60 }));
+    const error = await errorOf(db.put('k', 1));
     expect(seen.map(([name]) => name)).toEqual(['start', 'end', 'error', 'asyncStart', 'asyncEnd']);
     expect(seen[4]![1].error).toBe(error);
-    expect(seen[4]![1]).toMatchObject({ outcome: 'not_applied', error: { code: 'NO_QUORUM' } });
+    expect(seen[4]![1]).toMatchObject({ outcome: 'not_applied', error: { code: 'VALUE_TOO_LARGE' } });
   });
 
   it('is told of a call that the client itself refuses', async () => {

@@ -71,12 +71,11 @@ export class WatchFeed {
     return { index, skip: 0, cursor: null };
   }
 
-  /** Resolves with a position once it is known that a watch can go on there. Rejects as a get does, or with TOO_OLD. */
-  static async at(partition: number, options: FeedOptions, position: Position): Promise<Position> {
+  /** Resolves once it is known that a watch can go on at a position. Rejects as a get does, or with TOO_OLD. */
+  static async probe(partition: number, options: FeedOptions, position: Position): Promise<void> {
     const feed = new WatchFeed(partition, { ...options, keysOnly: true }, position);
     // Before the first page of the state, nothing of the log is needed.
     await feed.#ask({ now: position.cursor?.length === 0, waitMs: 0 }, options.context.requestTimeoutMs);
-    return position;
   }
 
   /** Resolves with the next changes, none if there was no news for a while. Rejects with what no waiting can cure, or CANCELLED. */

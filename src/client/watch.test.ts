@@ -230,6 +230,14 @@ describe('a watch that cannot begin', () => {
     expect(await first(db.watch('', { signal: AbortSignal.abort() }))).toMatchObject({ done: true });
   });
 
+  it('is not one that knows its start and lacks a partition', async () => {
+    const model = modelOf();
+    const db = clientOf(model, (request, session) => {
+      if (request.watch?.partition !== 0) model.script(request, session);
+    });
+    await expect(db.watch('', { snapshot: true }).ready()).resolves.toBeUndefined();
+  });
+
   it('throws for what is no token, and with a closed client', async () => {
     const db = clientOf(modelOf());
     expect(await codeOf(db.watch('', { from: 'nonsense' }))).toBe('INVALID_ARGUMENT');

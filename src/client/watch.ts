@@ -130,13 +130,16 @@ export class Watch<T = unknown> implements AsyncIterable<Change<T>> {
     const feeds = await Promise.all(
       own.map(async (partition) => {
         const given = snapshot ? { index: 0, skip: 0, cursor: new Uint8Array(0) } : known?.get(partition);
-        const position = await (given
-          ? WatchFeed.at(partition, options, given)
-          : WatchFeed.now(partition, options));
+        const position = given ?? (await WatchFeed.now(partition, options));
         this.#positions.set(partition, position);
         return new WatchFeed(partition, options, position);
       }),
     );
+    if ((snapshot || known !== null) && own.length > 0) {
+      // One answer is enough: a partition that is away is waited for, and holds up no other.
+      const asked = [...this.#positions].map(([partition, at]) => WatchFeed.probe(partition, options, at));
+      await Promise.any(asked).catch(({ errors }: AggregateError) => Promise.reject(errors[0]));
+    }
     // Only now a token speaks of all of them.
     this.#fingerprint = fingerprint;
     return feeds;

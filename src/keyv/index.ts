@@ -25,6 +25,8 @@ export interface KeyvRingkeepOptions {
   readonly ack?: Ack;
   /** Calls that fail reject; default: they emit `error` and tell that nothing was found or done. */
   readonly throwOnErrors?: boolean;
+  /** Keys of Keyv 6 lie as they are given, as in Ringkeep 0.1.0; default: where Keyv 5 has them. */
+  readonly bareKeys?: boolean;
 }
 
 /** One write of `setMany`. */
@@ -37,7 +39,7 @@ export interface KeyvRingkeepEntry {
   readonly ttl?: number | undefined;
 }
 
-const OPTION_NAMES: ReadonlySet<string> = new Set(['keyspace', 'ack', 'throwOnErrors']);
+const OPTION_NAMES: ReadonlySet<string> = new Set(['keyspace', 'ack', 'throwOnErrors', 'bareKeys']);
 /** Deletes of one `clear` that are open at once. */
 const CLEAR_OPEN_MAX = 256;
 
@@ -123,7 +125,10 @@ export class KeyvRingkeep extends EventEmitter {
 
   #entries(namespace = this.#namespace): Entries {
     const keyspace = namespace === this.#namespace ? this.#keyspace : this.#keyspaceOf(namespace);
-    return new Entries(keyspace, namespace && this.#servesKeyv6 ? `${namespace}:` : '');
+    return new Entries(
+      keyspace,
+      namespace && this.#servesKeyv6 && !this.#options.bareKeys ? `${namespace}:` : '',
+    );
   }
 
   /** Resolves with the value of `key`, `undefined` if it is absent. */

@@ -79,8 +79,8 @@ async function listOf(keyv: Keyv): Promise<unknown[]> {
 }
 
 /** What Keyv 6 does with its store; test/release has the package itself. */
-function storeOfKeyv6(namespace: string): KeyvRingkeep {
-  const store = new KeyvRingkeep(db);
+function storeOfKeyv6(namespace: string, bareKeys = false): KeyvRingkeep {
+  const store = new KeyvRingkeep(db, { bareKeys });
   void store.capabilities;
   store.namespace = namespace;
   return store;
@@ -90,6 +90,7 @@ describe("Keyv 5's prefix", () => {
   it('is stored, and taken off for Keyv 6, though not off its keys that only look like it', async () => {
     await openKeyv('both').set('a', 1);
     expect(await db.keyspace('keyv:both').get('both:a')).toBe('{"value":1}');
+    expect(await storeOfKeyv6('both', true).getMany(['a', 'both:a'])).toEqual([undefined, '{"value":1}']);
     const six = storeOfKeyv6('both');
     await six.set('both:a', 'another');
     expect(await six.getMany(['a', 'both:a'])).toEqual(['{"value":1}', 'another']);

@@ -22,12 +22,15 @@ afterEach(async () => {
   rmSync(root, { recursive: true });
 });
 
-/** Opens a directory as three nodes leave it, whose one partition is on the first `replicationFactor` of them. */
-async function form(replicationFactor = 3): Promise<void> {
+/** Opens a directory as three nodes leave it, whose one partition is on the first `replicationFactor` of them; and one more on each of `others`. */
+async function form(replicationFactor = 3, others: string[] = []): Promise<void> {
   layout = await openLayout(data, { replicationFactor, partitions: 1 });
   const names = layout.nodeNames();
   const voters = names.slice(0, replicationFactor).map((node) => ({ node }));
-  const records = [{ voters, previousVoters: [] }];
+  const records = [voters, ...others.map((node) => [{ node }])].map((set) => ({
+    voters: set,
+    previousVoters: [],
+  }));
   const topology = pack({
     revision: 1,
     partitions: 1,
@@ -111,6 +114,12 @@ describe('while it runs', () => {
     for (let n = 0; n < times; n++) vigil.look();
     return restarted;
   }
+
+  it('goes on with the partitions that are left', async () => {
+    await form(1, ['n2']);
+    remove('n2');
+    expect(look(2)).toEqual(['n2']);
+  });
 
   it('restarts an emptied node once, at the second look, and ends without a quorum', async () => {
     await form();

@@ -39,9 +39,16 @@ export function startAnew(directory: string): string {
   return `For a new, empty cluster, delete all of ${directory} and run \`ringkeep up\` again`;
 }
 
-/** Throws RingkeepError DAMAGED if the cluster of the processes `names` cannot do without the data of the `emptied` ones. */
-export function requireEnough(directory: string, names: readonly string[], emptied: readonly string[]): void {
-  if (emptied.length === 0) return;
+/** What a cluster cannot do without. */
+export interface Loss {
+  readonly error: RingkeepError;
+  /** No partition is left. */
+  readonly isTotal: boolean;
+}
+
+/** Returns what the cluster of the processes `names` loses with the data of the `emptied` ones; null: nothing. */
+export function lossOf(directory: string, names: readonly string[], emptied: readonly string[]): Loss | null {
+  if (emptied.length === 0) return null;
   const left = names.filter((name) => name !== 'router' && !emptied.includes(name));
   const records = keptTopology(directory, left)?.records ?? [];
   // One of two voters has every acknowledged write.
@@ -49,13 +56,17 @@ export function requireEnough(directory: string, names: readonly string[], empti
     set.filter(({ node }) => !emptied.includes(node)).length <
     (set.length === 2 ? 1 : quorumSize(set.length));
   const lost = records.filter(({ voters, previousVoters }) => isLost(voters) && isLost(previousVoters));
-  if (left.length > 0 && lost.length === 0) return;
+  if (left.length > 0 && lost.length === 0) return null;
   const effect =
     left.length === 0
       ? 'no keys are left'
       : `what is left on ${left.join(', ')} is not enough for ${lost.length} of ${records.length} partitions`;
   const text = `the data of ${emptied.join(', ')} was deleted or moved from ${directory}: ${effect}`;
-  throw new RingkeepError('DAMAGED', `${text}. If it was moved, put it back. ${startAnew(directory)}`);
+  const error = new RingkeepError(
+    'DAMAGED',
+    `${text}. If it was moved, put it back. ${startAnew(directory)}`,
+  );
+  return { error, isTotal: lost.length === records.length };
 }
 
 /** Returns what becomes of an emptied process that the cluster can do without. */

@@ -29,7 +29,7 @@ import { join, resolve } from 'node:path';
 import { RingkeepError } from '../../common/errors.ts';
 import { PARTITIONS_DEFAULT, REPLICATION_FACTOR_DEFAULT } from '../../common/limits.ts';
 import { type DirectoryLock, LOCK_NAME, lockDirectory, makeDirectories } from '../../common/node-disk.ts';
-import { emptiedOf, emptiedText, isGone, requireEnough, withoutShapeText } from './deleted.ts';
+import { emptiedOf, emptiedText, isGone, lossOf, withoutShapeText } from './deleted.ts';
 import { commandFor, findCluster, LOG_FILE, LOGS_NAME, SHAPE_NAME } from './place.ts';
 import { ANY_ADDRESS } from './supervised.ts';
 
@@ -351,7 +351,8 @@ function deletedSince(layout: Layout): string[] {
   const onlyLogs = isGone(join(directory, SHAPE_NAME)) && existsSync(layout.logOf('up'));
   if (onlyLogs || (names.length > 0 && emptied.length === names.length))
     return [`all data of the earlier cluster in ${directory} was deleted or moved: this is a new, empty one`];
-  requireEnough(directory, names, emptied);
+  const loss = lossOf(directory, names, emptied);
+  if (loss !== null) throw loss.error;
   return emptied.map((name) => emptiedText(directory, name));
 }
 

@@ -4,7 +4,7 @@
  * INVARIANT: a loss is acted on when two looks in a row have seen the same: an `rm -r` that is under way is not taken for a small loss.
  */
 import { RingkeepError } from '../../common/errors.ts';
-import { emptiedOf, emptiedText, requireEnough, startAnew } from './deleted.ts';
+import { emptiedOf, emptiedText, lossOf, startAnew } from './deleted.ts';
 import type { Layout } from './layout.ts';
 
 const LOOK_MS = 200;
@@ -67,9 +67,12 @@ export class Vigil {
       this.#remedies.warn(`deleted from ${directory}, and made again: ${files.join(', ')}`);
     const fresh = emptied.filter((name) => !this.#told.includes(name));
     this.#told = emptied;
-    if (fresh.length > 0) requireEnough(directory, names, emptied);
+    const loss = fresh.length > 0 ? lossOf(directory, names, emptied) : null;
+    if (loss?.isTotal) throw loss.error;
+    if (loss !== null)
+      this.#remedies.warn(`${loss.error.message}. The other partitions are served until it stops`);
     for (const name of fresh) {
-      this.#remedies.warn(emptiedText(directory, name));
+      if (loss === null) this.#remedies.warn(emptiedText(directory, name));
       this.#remedies.restart(name);
     }
   }
