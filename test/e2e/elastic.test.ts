@@ -112,7 +112,7 @@ describe('ringkeep scale', () => {
 
     const gone = await runCommand(['scale', '--nodes', '4', '--data', data]);
     expect(gone.status).not.toBe(0);
-    expect(gone.stderr).toContain('no cluster answers');
+    expect(gone.stderr).toContain('is not running; start it');
     const again = await startUp(['--data', data]);
     expect(again.ready.nodes.map(({ id }) => id)).toEqual(['n1', 'n2', 'n3']);
     await expectFilled(again);
