@@ -6,6 +6,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import type { Command } from 'commander';
 import { RingkeepError } from '../../common/errors.ts';
+import { shellWord } from '../dash-hint.ts';
 
 /** The data directory when none is named. */
 export const DATA_DEFAULT = './ringkeep-data';
@@ -31,8 +32,7 @@ export function shortPath(path: string): string {
 export function commandFor(command: string, directory: string): string {
   const path = shortPath(directory);
   if (path === DATA_DEFAULT) return `ringkeep ${command}`;
-  const word = /^[\w./-]+$/.test(path) ? path : `'${path.replaceAll("'", "'\\''")}'`;
-  return `ringkeep ${command} --data ${word}`;
+  return `ringkeep ${command} --data ${shellWord(path)}`;
 }
 
 function hasCluster(directory: string): boolean {
