@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import type { Command } from 'commander';
 import { EXIT, note, print, printJson } from '#src/cli/output.ts';
 import { RingkeepError } from '#src/common/errors.ts';
-import { describe } from '#src/common/failure.ts';
+import { describe } from '#src/wire/protocol/index.ts';
 import { type Experiment, runExperiment } from './experiment.ts';
 import { type Histogram, percentileFile } from './load/histogram.ts';
 import { addOptions, type BenchFlags, readSettings } from './options.ts';

@@ -10,7 +10,7 @@ import { join, resolve } from 'node:path';
 import type { Command } from 'commander';
 import { EXIT, showError } from '#src/cli/output.ts';
 import { RingkeepError } from '#src/common/errors.ts';
-import { describe } from '#src/common/failure.ts';
+import { describe } from '#src/wire/protocol/index.ts';
 import { monotonicMs } from './load/monotonic.ts';
 import { type Commit, fileSystemOf, readCommit, readVersion } from './servers/machine.ts';
 

@@ -5,8 +5,8 @@
 import { type EventLoopUtilization, performance } from 'node:perf_hooks';
 import { connect, type Keyspace, type RingkeepClient } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
-import { describe } from '#src/common/failure.ts';
 import { createRandom } from '#src/common/random.ts';
+import { describe } from '#src/wire/protocol/index.ts';
 import { expectedRecords, Sequence, valueBytesMax } from '../workload/workload.ts';
 import { createArrivals } from './arrivals.ts';
 import { GapRecorder } from './gaps.ts';

@@ -6,7 +6,7 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { assert, RingkeepError } from '#src/common/errors.ts';
-import { isErrorCode } from '#src/common/failure.ts';
+import { isErrorCode } from '#src/wire/protocol/index.ts';
 import type { ClientReport, FromClient, Job, RunPlan, ToClient } from './messages.ts';
 import type { Interval } from './recorder.ts';
 

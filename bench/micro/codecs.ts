@@ -1,9 +1,10 @@
 /** The codecs of the hot messages, and the checksum. */
 import type { Bench } from 'tinybench';
 import { crc32c } from '#src/common/crc32c.ts';
-import type { PeerMessage, Reply } from '#src/common/wire/messages.ts';
-import { methods } from '#src/common/wire/schema.ts';
 import { encodeEntry } from '#src/node/core/entry.ts';
+import { methods } from '#src/wire/codecs/schema.ts';
+import type { Reply } from '#src/wire/protocol/messages.ts';
+import type { PeerMessage } from '#src/wire/protocol/peer-messages.ts';
 import { BATCH, batchOf, keyOf, putRequest, VALUE } from './samples.ts';
 
 const FROM = 'n1.24ad3d409ec9c2c2.1.bd5e5effce0edfc8';

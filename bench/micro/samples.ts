@@ -1,5 +1,5 @@
 /** What the steps are measured with: values of 100 bytes, in batches as they occur under load. */
-import type { Request } from '#src/common/wire/messages.ts';
+import type { Request } from '#src/wire/protocol/messages.ts';
 
 /** Operations of a batch. */
 export const BATCH = 64;

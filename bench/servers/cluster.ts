@@ -11,8 +11,8 @@ import { type ShownStatus, showStatus } from '#src/cli/status.ts';
 import { Cluster } from '#src/cli/up/cluster.ts';
 import { type Layout, openLayout, type WantedShape } from '#src/cli/up/layout.ts';
 import { RingkeepError } from '#src/common/errors.ts';
-import { isLoopback, parseAddress } from '#src/common/wire/address.ts';
-import type { StatusReply } from '#src/common/wire/admin-messages.ts';
+import { isLoopback, parseAddress } from '#src/wire/dial/index.ts';
+import type { StatusReply } from '#src/wire/protocol/index.ts';
 import { monotonicMs } from '../load/monotonic.ts';
 import type { Server } from './sampler.ts';
 

@@ -5,10 +5,10 @@
 import { NO_BYTES } from '#src/common/bytes.ts';
 import { HOT_KEYS_MAX } from '#src/common/limits.ts';
 import { createRandom } from '#src/common/random.ts';
-import { LINEARIZABLE_GET } from '#src/common/reads.ts';
-import type { Request } from '#src/common/wire/messages.ts';
 import { HotKeys } from '#src/node/core/hot-keys.ts';
 import { TopKeys } from '#src/node/core/top-keys.ts';
+import type { Request } from '#src/wire/protocol/messages.ts';
+import { LINEARIZABLE_GET } from '#src/wire/protocol/reads.ts';
 import { Zipfian } from '../workload/zipfian.ts';
 import { HeavyKeeper } from './heavy-keeper.ts';
 

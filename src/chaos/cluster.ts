@@ -9,10 +9,16 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { RingkeepError } from '../common/errors.ts';
 import type { Topology } from '../common/topology.ts';
-import type { HashReply, MovesReply, ScrubReply, StatusReply } from '../common/wire/admin-messages.ts';
-import { grpcConnector } from '../common/wire/connections.ts';
-import type { MovesCall, ScrubOrder } from '../common/wire/contract.ts';
-import { makeHello } from '../common/wire/handshake.ts';
+import { grpcConnector } from '../wire/dial/index.ts';
+import {
+  type HashReply,
+  type MovesCall,
+  type MovesReply,
+  makeHello,
+  type ScrubOrder,
+  type ScrubReply,
+  type StatusReply,
+} from '../wire/protocol/index.ts';
 import { Guardian } from './guardian.ts';
 import { Links } from './links.ts';
 import { ClusterProcess, eventually, freePort, HEALTHY_MS, HOST } from './process.ts';

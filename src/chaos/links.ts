@@ -5,7 +5,7 @@
  */
 import { assert } from '../common/errors.ts';
 import { createRandom, type Random } from '../common/random.ts';
-import { parseAddress } from '../common/wire/address.ts';
+import { parseAddress } from '../wire/dial/index.ts';
 import { CLEAR, Flow, type FlowShape, LinkProxy } from './link-proxy.ts';
 
 /** What is behind links: a name and where it listens. */

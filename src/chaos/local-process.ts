@@ -9,7 +9,7 @@ import { lookup } from 'node:dns/promises';
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { basename } from 'node:path';
-import { isLoopback, parseAddress } from '../common/wire/address.ts';
+import { isLoopback, parseAddress } from '../wire/dial/index.ts';
 import { eventually } from './process.ts';
 
 /** What a process of a cluster is. */

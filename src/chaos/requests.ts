@@ -1,5 +1,5 @@
 /** Requests as a client sends them that is not the SDK, for what speaks to one node or sends without regard. */
-import type { Request } from '../common/wire/messages.ts';
+import type { Request } from '../wire/protocol/index.ts';
 
 const NO_BYTES = new Uint8Array(0);
 

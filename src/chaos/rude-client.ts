@@ -13,13 +13,16 @@ import { connect as connectTcp } from 'node:net';
 import { setPriority } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
 import { CLIENT_ID_BYTES } from '../common/limits.ts';
-import { LINEARIZABLE_GET } from '../common/reads.ts';
-import { parseAddress } from '../common/wire/address.ts';
-import { grpcConnector } from '../common/wire/connections.ts';
-import type { Session } from '../common/wire/contract.ts';
-import { makeHello } from '../common/wire/handshake.ts';
-import type { ClientMessage, Reply, Request } from '../common/wire/messages.ts';
-import { methods } from '../common/wire/schema.ts';
+import { methods } from '../wire/codecs/index.ts';
+import { grpcConnector, parseAddress } from '../wire/dial/index.ts';
+import {
+  type ClientMessage,
+  LINEARIZABLE_GET,
+  makeHello,
+  type Reply,
+  type Request,
+  type Session,
+} from '../wire/protocol/index.ts';
 import { rawRequest } from './requests.ts';
 import { keysIn } from './workload/workbench.ts';
 

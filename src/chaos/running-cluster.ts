@@ -7,12 +7,14 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '../common/errors.ts';
 import type { NodeRecord, Topology } from '../common/topology.ts';
-import { formatAddress, parseClusterUrl } from '../common/wire/address.ts';
-import type { ScrubReply, StatusReply } from '../common/wire/admin-messages.ts';
-import { grpcConnector } from '../common/wire/connections.ts';
-import type { ScrubOrder } from '../common/wire/contract.ts';
-import { makeHello } from '../common/wire/handshake.ts';
-import type { ReplicaReport } from '../common/wire/messages.ts';
+import { formatAddress, grpcConnector, parseClusterUrl } from '../wire/dial/index.ts';
+import {
+  makeHello,
+  type ReplicaReport,
+  type ScrubOrder,
+  type ScrubReply,
+  type StatusReply,
+} from '../wire/protocol/index.ts';
 import { PauseGuard } from './guardian.ts';
 import { findProcess, isStill, type LocalProcess, type ProcessKind, signalStill } from './local-process.ts';
 import { eventually } from './process.ts';

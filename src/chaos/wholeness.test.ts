@@ -1,7 +1,7 @@
 /** When every replica counts as whole. */
 import { describe, expect, it } from 'vitest';
 import type { PartitionRecord, Topology } from '../common/topology.ts';
-import type { ReplicaReport } from '../common/wire/messages.ts';
+import type { ReplicaReport } from '../wire/protocol/messages.ts';
 import { missingIn } from './wholeness.ts';
 
 const RECORD: PartitionRecord = {

@@ -1,6 +1,6 @@
 /** Whether every replica of a cluster is whole, by what the router and the nodes tell. */
 import type { Topology } from '../common/topology.ts';
-import type { ReplicaReport } from '../common/wire/messages.ts';
+import type { ReplicaReport } from '../wire/protocol/index.ts';
 
 /** Entries that a voter under load may lack for a moment: the statuses are not taken at one time. */
 const LEVEL_SLACK = 1_000;

@@ -6,8 +6,8 @@ import { Argument, type Command } from 'commander';
 import type { Ack } from '../client/index.ts';
 import { ackName } from '../client/options.ts';
 import { ACK_DEFAULTS, type AckDefaults, type AckLevel } from '../common/topology.ts';
-import { grpcConnector } from '../common/wire/connections.ts';
-import { makeHello } from '../common/wire/handshake.ts';
+import { grpcConnector } from '../wire/dial/index.ts';
+import { makeHello } from '../wire/protocol/index.ts';
 import { ACK_LEVELS, atCluster, type ClusterOptions, clusterStatus, withCluster } from './common-options.ts';
 import { EXIT, print, printJson } from './output.ts';
 

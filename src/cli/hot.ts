@@ -3,9 +3,9 @@
  * or removed.
  */
 import type { Command } from 'commander';
-import { type HotFigures, hotJson } from '../common/hot.ts';
 import { HOT_TOLD_DEFAULT, HOT_TOLD_MAX } from '../common/limits.ts';
 import { keyJson } from '../common/text.ts';
+import { type HotFigures, hotJson } from '../wire/protocol/index.ts';
 import { type ClusterOptions, count, withClient, withCluster } from './common-options.ts';
 import { EXIT, print, table } from './output.ts';
 import { saltsTable } from './shown-salts.ts';

@@ -6,10 +6,8 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { type Command, InvalidArgumentError } from 'commander';
 import { RingkeepError } from '../common/errors.ts';
 import { LOST_AFTER_S_MAX, MOVES_PER_NODE_MAX, REPLICATION_FACTOR_MAX } from '../common/limits.ts';
-import type { MoveChange, MovesReply } from '../common/wire/admin-messages.ts';
-import { grpcConnector } from '../common/wire/connections.ts';
-import type { MovesCall } from '../common/wire/contract.ts';
-import { makeHello } from '../common/wire/handshake.ts';
+import { grpcConnector } from '../wire/dial/index.ts';
+import { type MoveChange, type MovesCall, type MovesReply, makeHello } from '../wire/protocol/index.ts';
 import { atCluster, type ClusterOptions, count, withCluster } from './common-options.ts';
 import { EXIT, note, print, printJson, showLine } from './output.ts';
 import {

@@ -3,9 +3,9 @@
  * INVARIANT: with `--json` every line on stdout and every error line on stderr is one JSON value.
  * INVARIANT: a reader that goes away (`| head`) ends a command quietly, and does not end a service.
  */
-import { DiskError } from '../common/disk.ts';
+import { DiskError } from '../common/disk/disk.ts';
 import { AssertionError, type ErrorCode, FailStop, type Outcome, RingkeepError } from '../common/errors.ts';
-import { describe } from '../common/failure.ts';
+import { describe } from '../wire/protocol/index.ts';
 
 /**
  * Exit statuses. `FAILED` is the answer no, such as an absent key, or an operating error of a call that has no such answer; `UNANSWERED` is an

@@ -8,12 +8,17 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { RingkeepError } from '../common/errors.ts';
 import { formatBytes } from '../common/report/format.ts';
-import { badReplicas, withRepair } from '../common/scrub.ts';
 import { quorumSize, type Replica } from '../common/topology.ts';
-import type { PartitionScrub, ScrubReply, ScrubState } from '../common/wire/admin-messages.ts';
-import { grpcConnector } from '../common/wire/connections.ts';
-import type { ScrubOrder } from '../common/wire/contract.ts';
-import { makeHello } from '../common/wire/handshake.ts';
+import { grpcConnector } from '../wire/dial/index.ts';
+import {
+  badReplicas,
+  makeHello,
+  type PartitionScrub,
+  type ScrubOrder,
+  type ScrubReply,
+  type ScrubState,
+  withRepair,
+} from '../wire/protocol/index.ts';
 import { atCluster, clusterStatus, count, REACH_MS, withJson, withUrl } from './common-options.ts';
 import { answerByStatus, EXIT, print, printJson, showError, showLine } from './output.ts';
 

@@ -15,7 +15,7 @@ import {
   VALUE_BYTES_CEILING,
 } from '../common/limits.ts';
 import { LOG_LEVELS, type LogLevel } from '../common/log.ts';
-import { formatAddress, parseClusterUrl } from '../common/wire/address.ts';
+import { formatAddress, parseClusterUrl } from '../wire/dial/index.ts';
 import { ACK_LEVELS, count, withJson } from './common-options.ts';
 import { runService } from './service.ts';
 

@@ -1,7 +1,7 @@
 /** What nodes tell of damage, as lines for people. Keys are quoted as in JSON, so that none of them speaks to the terminal. */
 import type { DamageReport, Finding, KeyPlace, LostRange } from '../common/damage.ts';
 import { keyJson } from '../common/text.ts';
-import type { StatusReply } from '../common/wire/admin-messages.ts';
+import type { StatusReply } from '../wire/protocol/index.ts';
 
 /** Returns the report in a node's own status; null in one of an older node. */
 export function damageIn({ json }: StatusReply): DamageReport | null {

@@ -4,7 +4,7 @@
  */
 import { formatBytes } from '../common/report/format.ts';
 import { MOVE_SETTINGS, type MoveSettings } from '../common/topology.ts';
-import type { Move, MovesReply, OverfullNode, StuckVoter } from '../common/wire/admin-messages.ts';
+import type { Move, MovesReply, OverfullNode, StuckVoter } from '../wire/protocol/index.ts';
 
 /** Besides its bytes a move takes about so long: rounds between controller and replicas, s. */
 const MOVE_SECONDS = 1;

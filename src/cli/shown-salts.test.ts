@@ -1,6 +1,6 @@
 import { afterEach, expect, it } from 'vitest';
 import { listen, recorder } from '../../test/support/wire.ts';
-import type { WireServer } from '../common/wire/server.ts';
+import type { WireServer } from '../wire/server/server.ts';
 import { askSalts, saltsTable, showSalts } from './shown-salts.ts';
 
 let server: WireServer | null = null;

@@ -1,10 +1,9 @@
 /** How salted keys are shown: where their homes are, and which of their copies answer. */
 import type { SaltedKeyFigures } from '../client/index.ts';
 import { RingkeepError } from '../common/errors.ts';
-import { hotFigures } from '../common/hot.ts';
 import { keyJson, textOf } from '../common/text.ts';
-import { grpcConnector } from '../common/wire/connections.ts';
-import { makeHello } from '../common/wire/handshake.ts';
+import { grpcConnector } from '../wire/dial/index.ts';
+import { hotFigures, makeHello } from '../wire/protocol/index.ts';
 import { atCluster, type ClusterOptions } from './common-options.ts';
 import { table } from './output.ts';
 

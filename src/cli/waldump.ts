@@ -2,8 +2,8 @@
 import { existsSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import type { Command } from 'commander';
+import { NodeDisk } from '../common/disk/node-disk.ts';
 import { RingkeepError } from '../common/errors.ts';
-import { NodeDisk } from '../common/node-disk.ts';
 import { type DumpLine, dumpWal } from '../node/wal/dump.ts';
 import { count, withJson } from './common-options.ts';
 import { answerByStatus, EXIT, print } from './output.ts';

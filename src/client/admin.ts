@@ -1,14 +1,21 @@
 /** Questions about the cluster itself, beside its data, and the copies of hot keys. */
 import { RingkeepError } from '../common/errors.ts';
-import { type HotFigures, hotFigures, hotLimit, mergeHot, type ToldHot } from '../common/hot.ts';
 import { HOT_TOLD_MAX, SALT_COPIES_MAX } from '../common/limits.ts';
-import type { Connector } from '../common/wire/contract.ts';
-import { makeHello } from '../common/wire/handshake.ts';
-import type { SaltOperation } from '../common/wire/messages.ts';
+import {
+  type Connector,
+  type HotFigures,
+  hotFigures,
+  hotLimit,
+  makeHello,
+  mergeHot,
+  type SaltOperation,
+  type ToldHot,
+} from '../wire/protocol/index.ts';
 import type { Engine } from './engine.ts';
-import type { Key } from './keyspace.ts';
-import { DEFAULT_READ, NO_WRITE, type SaltedIn } from './operation.ts';
+import type { Key } from './keyspace-context.ts';
+import { DEFAULT_READ, NO_WRITE } from './operation.ts';
 import { checkDelta, checkKeyspaceName, checkNames, checkTimeout, encodeKey } from './options.ts';
+import type { SaltedIn } from './results.ts';
 
 /** Node names for people need no longer than this, ms. */
 const NAMES_MS = 1_000;

@@ -5,8 +5,8 @@
  * INVARIANT: a fresh sequence is taken only while no attempt under the old one can have taken effect.
  */
 import { type ErrorCode, type ErrorDetails, RingkeepError } from '../common/errors.ts';
-import { describe } from '../common/failure.ts';
 import { REQUEST_TIMEOUT_MS_MAX } from '../common/limits.ts';
+import { describe } from '../wire/protocol/index.ts';
 import type { Link } from './link.ts';
 import type { Operation } from './operation.ts';
 import {

@@ -5,7 +5,7 @@ import { ScriptedNetwork, ScriptedServer } from '../../test/support/client-netwo
 import { receiptReply } from '../../test/support/wire.ts';
 import type { HistoryEvent } from '../common/history.ts';
 import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX, IDEMPOTENCY_KEY_BYTES_MAX } from '../common/limits.ts';
-import type { Receipt, Request } from '../common/wire/messages.ts';
+import type { Receipt, Request } from '../wire/protocol/messages.ts';
 import type { BatchOperation } from './batch.ts';
 
 function setUp(told: Partial<Receipt> = {}) {

@@ -2,14 +2,19 @@
  * Batches as callers write them: checked, encoded, and their receipts. All operations take effect or none; all keys have one hash
  * tag, so that they lie in one partition however many of these there are.
  */
-import { batchBytes, dependsOnValue } from '../common/batch-items.ts';
+
 import { RingkeepError } from '../common/errors.ts';
 import { hashTag } from '../common/hash.ts';
 import { BATCH_BYTES_MAX, BATCH_DEPENDING_MAX, BATCH_OPERATIONS_MAX } from '../common/limits.ts';
 import { keyText } from '../common/text.ts';
-import type { BatchItem, PutOperation, Receipt as WireReceipt } from '../common/wire/messages.ts';
-import type { Key } from './keyspace.ts';
-import type { Receipt } from './operation.ts';
+import {
+  type BatchItem,
+  batchBytes,
+  dependsOnValue,
+  type PutOperation,
+  type Receipt as WireReceipt,
+} from '../wire/protocol/index.ts';
+import type { Key } from './keyspace-context.ts';
 import {
   type ConditionalOptions,
   checkCondition,
@@ -18,6 +23,7 @@ import {
   checkTtl,
   encodeKey,
 } from './options.ts';
+import type { Receipt } from './results.ts';
 
 /** What one operation of a batch depends on; one condition at most. */
 export type BatchConditions = Pick<ConditionalOptions, 'ifAbsent' | 'ifExists' | 'ifVersion'>;

@@ -5,7 +5,7 @@
  */
 import { isUint8Array } from 'node:util/types';
 import { RingkeepError } from '../common/errors.ts';
-import { describe } from '../common/failure.ts';
+import { describe } from '../wire/protocol/index.ts';
 import type { Keyspace } from './keyspace.ts';
 import type { Key, PutResult } from './keyspace-context.ts';
 import { inTurn } from './many.ts';

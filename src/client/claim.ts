@@ -8,9 +8,9 @@ import { RingkeepError } from '../common/errors.ts';
 import type { Fence } from './fence.ts';
 import { type HeldRow, ignoreTrouble, Lease } from './lease.ts';
 import type { LeaseClock } from './lease-clock.ts';
-import type { Entry, Receipt } from './operation.ts';
 import type { CallOptions } from './options.ts';
 import type { Patience } from './patience.ts';
+import type { Entry, Receipt } from './results.ts';
 
 /** Something that one holder can have at a time. */
 export interface Claim<F extends Fence | null> {

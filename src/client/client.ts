@@ -7,21 +7,20 @@ import { randomBytes } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
 import { RingkeepError } from '../common/errors.ts';
 import { CLIENT_ID_BYTES, VALUE_BYTES_CEILING } from '../common/limits.ts';
-import { grpcConnector } from '../common/wire/connections.ts';
+import { grpcConnector } from '../wire/dial/index.ts';
 import { type AdminTransport, ClientAdmin } from './admin.ts';
 import type { BatchOperation, BatchReceipt } from './batch.ts';
 import { DirectRoutes } from './direct.ts';
 import { Engine } from './engine.ts';
 import { type ClientEvents, ClientReporter } from './events.ts';
 import { HistoryRecorder } from './history.ts';
-import { type Key, Keyspace, type PutResult } from './keyspace.ts';
-import type { KeyspaceContext } from './keyspace-context.ts';
+import { Keyspace } from './keyspace.ts';
+import type { Key, KeyspaceContext, PutResult } from './keyspace-context.ts';
 import type { Lease } from './lease.ts';
 import { leaseClockAt } from './lease-clock.ts';
 import type { Transport } from './link.ts';
 import type { Lock } from './lock.ts';
 import { checkCache, NearCache } from './near-cache.ts';
-import type { CounterReceipt, Entry, Receipt, ScanPage } from './operation.ts';
 import {
   type AddOptions,
   type ConditionalOptions,
@@ -46,6 +45,7 @@ import {
 } from './options.ts';
 import { type PageOptions, scanPages } from './pages.ts';
 import type { ReadView } from './read-view.ts';
+import type { CounterReceipt, Entry, Receipt, ScanPage } from './results.ts';
 import { RoutedRoutes } from './routed.ts';
 import type { CountOptions, ScannedEntry, ScannedKey, ScanOptions } from './scan.ts';
 import { Session } from './session.ts';

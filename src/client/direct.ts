@@ -5,11 +5,8 @@
  */
 import { RingkeepError } from '../common/errors.ts';
 import { goesToLeader, lessLoaded } from '../common/replica-choice.ts';
-import { saltedWay } from '../common/salt-hints.ts';
 import type { Topology } from '../common/topology.ts';
-import type { Subscription } from '../common/wire/contract.ts';
-import { makeHello } from '../common/wire/handshake.ts';
-import type { Welcome } from '../common/wire/messages.ts';
+import { makeHello, type Subscription, saltedWay, type Welcome } from '../wire/protocol/index.ts';
 import type { Link, LinkOwner } from './link.ts';
 import type { Operation } from './operation.ts';
 import { Rotation } from './rotation.ts';

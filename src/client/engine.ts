@@ -7,10 +7,8 @@
  */
 import { type Clock, every, systemClock } from '../common/clock.ts';
 import { assert, type ErrorCode, RingkeepError } from '../common/errors.ts';
-import { describe, fromFailure } from '../common/failure.ts';
 import { partitionOf } from '../common/hash.ts';
-import { makeHello } from '../common/wire/handshake.ts';
-import type { Reply } from '../common/wire/messages.ts';
+import { describe, fromFailure, makeHello, type Reply } from '../wire/protocol/index.ts';
 import { Admission } from './admission.ts';
 import * as attempts from './attempts.ts';
 import { ClusterFacts } from './cluster-facts.ts';

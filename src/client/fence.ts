@@ -8,11 +8,12 @@
 import { RingkeepError } from '../common/errors.ts';
 import { hashTag } from '../common/hash.ts';
 import { keyText } from '../common/text.ts';
-import type { BatchItem, Receipt as WireReceipt } from '../common/wire/messages.ts';
+import type { BatchItem, Receipt as WireReceipt } from '../wire/protocol/index.ts';
 import { type BatchReceipt, batchResults } from './batch.ts';
 import type { Key } from './keyspace-context.ts';
-import type { CounterReceipt, OperationSpec, Receipt } from './operation.ts';
+import type { OperationSpec } from './operation.ts';
 import { encodeKey } from './options.ts';
+import type { CounterReceipt, Receipt } from './results.ts';
 
 /** What writes are made to depend on, as `ifFence`. Plain data: it can be handed to other processes. */
 export interface Fence {

@@ -18,9 +18,10 @@ import type {
   ReadLevelName,
   Receipt,
   Reply,
-} from '../common/wire/messages.ts';
+} from '../wire/protocol/index.ts';
 import { decodeValue } from './codec.ts';
-import type { Operation, OperationSpec, ScanPage, ScanRow } from './operation.ts';
+import type { Operation, OperationSpec } from './operation.ts';
+import type { ScanPage, ScanRow } from './results.ts';
 
 /**
  * Returns what a reader will get. Not the caller's value: it may be changed after the call, and a codec may not give back

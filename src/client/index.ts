@@ -7,7 +7,7 @@
 // Exports only; the client is client.ts, and how an operation runs is engine.ts. The reference keeps Node's types in the published
 // declarations: they use EventEmitter and AsyncDisposable, which a project that names no types does not know.
 /// <reference types="node" preserve="true" />
-import { grpcConnector } from '../common/wire/connections.ts';
+import { grpcConnector } from '../wire/dial/index.ts';
 import { createClient, type RingkeepClient } from './client.ts';
 import type { ConnectOptions } from './options.ts';
 
@@ -36,12 +36,7 @@ export {
   type Outcome,
   RingkeepError,
 } from '../common/errors.ts';
-export type {
-  HistoryCondition,
-  HistoryEvent,
-  HistoryOperation,
-  HistoryOutput,
-} from '../common/history.ts';
+export type { HistoryCondition, HistoryEvent, HistoryOperation, HistoryOutput } from '../common/history.ts';
 export type {
   HotFigures,
   HotKeyFigures,
@@ -50,7 +45,7 @@ export type {
   HotRates,
   KeyCopyFigures,
   SaltedKeyFigures,
-} from '../common/hot.ts';
+} from '../wire/protocol/index.ts';
 export type {
   ClientAdmin,
   HotOptions,
@@ -64,11 +59,11 @@ export { RingkeepClient } from './client.ts';
 export { CODEC_TAGS, type CodecName, decodeValue, encodeValue } from './codec.ts';
 export type { ClientEvents, ClientLogger } from './events.ts';
 export type { Fence } from './fence.ts';
-export { type Key, Keyspace, type PutResult } from './keyspace.ts';
+export { Keyspace } from './keyspace.ts';
+export type { Key, PutResult } from './keyspace-context.ts';
 export type { Lease } from './lease.ts';
 export type { Lock } from './lock.ts';
 export type { CacheFigures, CacheOptions } from './near-cache.ts';
-export type { CounterReceipt, Entry, Receipt, ScanPage, ScanRow } from './operation.ts';
 export type {
   Ack,
   AddOptions,
@@ -90,6 +85,7 @@ export type {
 export type { PageOptions } from './pages.ts';
 export type { RangeOptions } from './range.ts';
 export { ReadView } from './read-view.ts';
+export type { CounterReceipt, Entry, Receipt, ScanPage, ScanRow } from './results.ts';
 export type { RetryOptions } from './retry-policy.ts';
 export type { CountOptions, ScannedEntry, ScannedKey, ScanOptions } from './scan.ts';
 export { Session } from './session.ts';

@@ -4,8 +4,8 @@ import type { CodecName } from './codec.ts';
 import type { Engine } from './engine.ts';
 import type { LeaseClock } from './lease-clock.ts';
 import type { NearCache } from './near-cache.ts';
-import type { Receipt } from './operation.ts';
 import type { Ack } from './options.ts';
+import type { Receipt } from './results.ts';
 import type { Session } from './session.ts';
 import type { WatchTurns } from './watch-turns.ts';
 

@@ -11,7 +11,7 @@ import { type Key, type KeyspaceContext, type PutResult, refused } from './keysp
 import type { Lease } from './lease.ts';
 import { type Lock, takeLease, takeLock, tryLock } from './lock.ts';
 import type { CacheFigures } from './near-cache.ts';
-import type { CounterReceipt, Entry, OperationSpec, Receipt } from './operation.ts';
+import type { OperationSpec } from './operation.ts';
 import {
   type AddOptions,
   type ConditionalOptions,
@@ -31,6 +31,7 @@ import {
 } from './options.ts';
 import { rangeOf } from './range.ts';
 import { ReadView } from './read-view.ts';
+import type { CounterReceipt, Entry, Receipt } from './results.ts';
 import {
   type CountOptions,
   countQuery,

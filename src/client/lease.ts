@@ -7,7 +7,7 @@
 import { RingkeepError } from '../common/errors.ts';
 import type { Fence } from './fence.ts';
 import type { LeaseClock } from './lease-clock.ts';
-import type { Receipt } from './operation.ts';
+import type { Receipt } from './results.ts';
 
 /** The row in the store that stays only as long as it is renewed. */
 export interface HeldRow<F extends Fence | null> {

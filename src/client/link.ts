@@ -8,9 +8,14 @@
  * INVARIANT: what was handed to an open session counts as sent; what waits here has not left this process.
  */
 import { assert, RingkeepError } from '../common/errors.ts';
-import type { Connector, Session } from '../common/wire/contract.ts';
-import type { Hello, Reply, Welcome } from '../common/wire/messages.ts';
-import { sinceProtocol } from '../common/wire/versions.ts';
+import {
+  type Connector,
+  type Hello,
+  type Reply,
+  type Session,
+  sinceProtocol,
+  type Welcome,
+} from '../wire/protocol/index.ts';
 import { buildRequest, type Operation } from './operation.ts';
 
 /** The part of the wire that a client needs. */

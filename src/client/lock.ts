@@ -9,7 +9,7 @@ import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
 import { assert } from '../common/errors.ts';
 import { keyText } from '../common/text.ts';
-import type { PutOperation } from '../common/wire/messages.ts';
+import type { PutOperation } from '../wire/protocol/index.ts';
 import { acquire, type Claim } from './claim.ts';
 import { type Fence, lockKeys } from './fence.ts';
 import type { Keyspace } from './keyspace.ts';

@@ -16,7 +16,7 @@ import {
 import { type Outcome, RingkeepError } from '../common/errors.ts';
 import type { HistoryEvent } from '../common/history.ts';
 import { createRandom, type Random } from '../common/random.ts';
-import type { Request } from '../common/wire/messages.ts';
+import type { Request } from '../wire/protocol/messages.ts';
 
 const REFUSALS = ['NO_QUORUM', 'NOT_LEADER', 'OVERLOADED', 'SHUTTING_DOWN', 'DISK_FULL'] as const;
 

@@ -14,9 +14,10 @@ import { RingkeepError } from '../common/errors.ts';
 import { partitionOf } from '../common/hash.ts';
 import { decodeValue } from './codec.ts';
 import type { KeyspaceContext } from './keyspace-context.ts';
-import type { Entry, OperationSpec, Receipt, StoredEntry } from './operation.ts';
+import type { OperationSpec } from './operation.ts';
 import { checkNames } from './options.ts';
 import { rangeOf } from './range.ts';
+import type { Entry, Receipt, StoredEntry } from './results.ts';
 import { type FeedOptions, WatchFeed } from './watch-feed.ts';
 
 /** Options of a near cache. */

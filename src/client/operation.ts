@@ -7,22 +7,22 @@
  */
 
 import { type Outcome, RingkeepError } from '../common/errors.ts';
-import { nodeOfView } from '../common/read-view-id.ts';
-import { LINEARIZABLE_GET } from '../common/reads.ts';
-import type {
-  AckName,
-  BatchItem,
-  Changes,
-  Condition,
-  GetOperation,
-  PutOperation,
-  ReadLevelName,
-  Reply,
-  Request,
-  Rows,
-  ScanOperation,
-  WatchOperation,
-} from '../common/wire/messages.ts';
+import {
+  type AckName,
+  type BatchItem,
+  type Changes,
+  type Condition,
+  type GetOperation,
+  LINEARIZABLE_GET,
+  nodeOfView,
+  type PutOperation,
+  type ReadLevelName,
+  type Reply,
+  type Request,
+  type Rows,
+  type ScanOperation,
+  type WatchOperation,
+} from '../wire/protocol/index.ts';
 import type { Lane } from './backlog.ts';
 import { batchResults } from './batch.ts';
 import { decodeValue } from './codec.ts';

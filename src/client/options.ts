@@ -26,8 +26,8 @@ import {
 } from '../common/limits.ts';
 import { isInt64 } from '../common/text.ts';
 import type { AckLevel } from '../common/topology.ts';
-import { formatAddress, parseClusterUrl } from '../common/wire/address.ts';
-import type { AckName, Condition, ReadLevelName } from '../common/wire/messages.ts';
+import { formatAddress, parseClusterUrl } from '../wire/dial/index.ts';
+import type { AckName, Condition, ReadLevelName } from '../wire/protocol/index.ts';
 import { type CodecName, isCodecName } from './codec.ts';
 import type { ClientLogger } from './events.ts';
 import type { Fence } from './fence.ts';

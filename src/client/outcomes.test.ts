@@ -12,7 +12,7 @@ import {
   StoreModel,
 } from '../../test/support/client-network.ts';
 import type { HistoryEvent } from '../common/history.ts';
-import type { Request } from '../common/wire/messages.ts';
+import type { Request } from '../wire/protocol/messages.ts';
 import type { ConnectOptions } from './options.ts';
 
 /** What the server does with the n-th request; the last step stands for all that follow. */

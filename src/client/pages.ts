@@ -5,8 +5,9 @@
 import { assert, RingkeepError } from '../common/errors.ts';
 import { KEYSPACE_BYTES_MAX, PARTITIONS_MAX, SCAN_BYTES_MAX } from '../common/limits.ts';
 import type { Engine } from './engine.ts';
-import { DEFAULT_READ, NO_WRITE, type ScanPage } from './operation.ts';
+import { DEFAULT_READ, NO_WRITE } from './operation.ts';
 import { checkNames, checkTimeout } from './options.ts';
+import type { ScanPage } from './results.ts';
 
 /** What to read. */
 export interface PageOptions {

@@ -6,9 +6,9 @@ import { RingkeepError } from '../common/errors.ts';
 import { hashTag, partitionOf } from '../common/hash.ts';
 import { READ_VIEW_IDLE_MS } from '../common/limits.ts';
 import type { Key, KeyspaceContext } from './keyspace-context.ts';
-import type { ScanPage } from './operation.ts';
 import { encodeKey } from './options.ts';
 import { behind, type Range, rangeOf } from './range.ts';
+import type { ScanPage } from './results.ts';
 import { entryOf, readPage, type ScannedEntry, type ScanOptions, scanned, scanQuery } from './scan.ts';
 
 const NO_BYTES = new Uint8Array(0);

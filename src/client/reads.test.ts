@@ -12,7 +12,7 @@ import {
   topologyOf,
 } from '../../test/support/client-network.ts';
 import type { HistoryEvent } from '../common/history.ts';
-import type { Request } from '../common/wire/messages.ts';
+import type { Request } from '../wire/protocol/messages.ts';
 import type { ReadOptions } from './options.ts';
 
 const PARTITIONS = 8;

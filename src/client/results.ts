@@ -1,5 +1,5 @@
 /** What operations resolve with, as callers see it; how it is made of answers is operation.ts. */
-import type { Value as WireValue } from '../common/wire/messages.ts';
+import type { Value as WireValue } from '../wire/protocol/index.ts';
 
 /** What a write returns that ended well. */
 export interface Receipt {

@@ -3,7 +3,7 @@
  * Which partition lives where is the routers' affair.
  */
 import { RingkeepError } from '../common/errors.ts';
-import type { Welcome } from '../common/wire/messages.ts';
+import type { Welcome } from '../wire/protocol/index.ts';
 import type { Link, LinkOwner } from './link.ts';
 import { Rotation } from './rotation.ts';
 import type { Routes, RoutesHost } from './routes.ts';

@@ -11,7 +11,7 @@ import {
   topologyOf,
 } from '../../test/support/client-network.ts';
 import { partitionOf } from '../common/hash.ts';
-import type { Reply, Request } from '../common/wire/messages.ts';
+import type { Reply, Request } from '../wire/protocol/messages.ts';
 import type { RingkeepClient } from './client.ts';
 import type { ConnectOptions } from './options.ts';
 

@@ -4,8 +4,7 @@
  */
 import { toLatin1 } from '../common/bytes.ts';
 import type { RingkeepError } from '../common/errors.ts';
-import { isHomeward, SaltHints } from '../common/salt-hints.ts';
-import type { Value } from '../common/wire/messages.ts';
+import { isHomeward, SaltHints, type Value } from '../wire/protocol/index.ts';
 import type { Operation } from './operation.ts';
 
 const NOWHERE: readonly number[] = [];

@@ -6,13 +6,14 @@
  */
 import { assert, RingkeepError } from '../common/errors.ts';
 import { SCAN_BYTES_MAX } from '../common/limits.ts';
-import type { ScanContent } from '../common/wire/messages.ts';
+import type { ScanContent } from '../wire/protocol/index.ts';
 import { decodeValue } from './codec.ts';
 import type { KeyspaceContext } from './keyspace-context.ts';
 import { inTurn } from './many.ts';
-import { DEFAULT_READ, NO_WRITE, type ScanPage, type ScanRow } from './operation.ts';
+import { DEFAULT_READ, NO_WRITE } from './operation.ts';
 import { checkNames, checkSignal, checkTimeout } from './options.ts';
 import { isEmpty, partitionsOf, RANGE_NAMES, type Range, type RangeOptions } from './range.ts';
+import type { ScanPage, ScanRow } from './results.ts';
 
 /** Options of a count. */
 export interface CountOptions extends RangeOptions {

@@ -7,7 +7,8 @@
  * INVARIANT: a write holds a sequence from its admission to its end, through all attempts.
  */
 import { NO_BYTES } from '../common/bytes.ts';
-import type { Operation, Receipt } from './operation.ts';
+import type { Operation } from './operation.ts';
+import type { Receipt } from './results.ts';
 import { PartitionSequences } from './sequences.ts';
 
 interface Window {

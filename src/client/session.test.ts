@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { RingkeepError } from '../common/errors.ts';
 import { SESSION_MARKS_MAX } from '../common/limits.ts';
-import type { Receipt, Value } from '../common/wire/messages.ts';
+import type { Receipt, Value } from '../wire/protocol/messages.ts';
 import { Session } from './session.ts';
 
 function receipt(

@@ -7,7 +7,7 @@ import { pack } from 'msgpackr';
 import { RingkeepError } from '../common/errors.ts';
 import { isCount } from '../common/json-shape.ts';
 import { PARTITIONS_MAX, SESSION_MARKS_MAX } from '../common/limits.ts';
-import type { GetOperation, Receipt, SessionMark, Value } from '../common/wire/messages.ts';
+import type { GetOperation, Receipt, SessionMark, Value } from '../wire/protocol/index.ts';
 import { CODEC_TAGS, decodeValue } from './codec.ts';
 
 /** Of one partition. */

@@ -2,10 +2,10 @@
  * From the calls on a keyspace to what the engine is given: arguments checked, keys and values encoded. It sends nothing. Everything
  * here throws RingkeepError with outcome `not_applied`.
  */
-import { dependsOnValue } from '../common/batch-items.ts';
+
 import { NO_BYTES } from '../common/bytes.ts';
 import { RingkeepError } from '../common/errors.ts';
-import type { Condition } from '../common/wire/messages.ts';
+import { type Condition, dependsOnValue } from '../wire/protocol/index.ts';
 import { type BatchOperation, batchItems } from './batch.ts';
 import { CODEC_TAGS, encodeValue } from './codec.ts';
 import { fenceChecks, fencedWrite } from './fence.ts';

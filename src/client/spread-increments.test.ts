@@ -12,7 +12,7 @@ import {
 import { RingkeepError } from '../common/errors.ts';
 import { partitionOf } from '../common/hash.ts';
 import { SALT_PROTOCOL } from '../common/limits.ts';
-import type { Receipt, Reply, Request, Salts } from '../common/wire/messages.ts';
+import type { Receipt, Reply, Request, Salts } from '../wire/protocol/messages.ts';
 import type { RingkeepClient } from './client.ts';
 
 const HOME = partitionOf(Buffer.from('hits'), 8);

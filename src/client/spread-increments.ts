@@ -7,7 +7,7 @@
  */
 import { toLatin1 } from '../common/bytes.ts';
 import { SALT_HINT_MS, SALT_HINTS_MAX } from '../common/limits.ts';
-import type { Receipt, Salts } from '../common/wire/messages.ts';
+import type { Receipt, Salts } from '../wire/protocol/index.ts';
 import type { Operation } from './operation.ts';
 
 interface Hint {

@@ -5,9 +5,9 @@
  * a second value would be built upon the first.
  */
 import { RingkeepError } from '../common/errors.ts';
-import type { Entry, Receipt } from './operation.ts';
 import type { LivingOptions, PutOptions, ReadOptions } from './options.ts';
 import { Patience } from './patience.ts';
+import type { Entry, Receipt } from './results.ts';
 
 /** What an update came to. */
 export interface UpdateResult<T> {

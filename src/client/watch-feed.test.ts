@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import type { Changes } from '../common/wire/messages.ts';
+import type { Changes } from '../wire/protocol/messages.ts';
 import type { KeyspaceContext } from './keyspace-context.ts';
 import { WatchFeed } from './watch-feed.ts';
 import { WatchTurns } from './watch-turns.ts';

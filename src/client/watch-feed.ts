@@ -7,10 +7,11 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '../common/errors.ts';
 import { SCAN_BYTES_MAX } from '../common/limits.ts';
-import type { Changes, Change as WireChange } from '../common/wire/messages.ts';
+import type { Changes, Change as WireChange } from '../wire/protocol/index.ts';
 import type { KeyspaceContext } from './keyspace-context.ts';
-import { DEFAULT_READ, NO_WRITE, type ScanPage, type ScanRow } from './operation.ts';
+import { DEFAULT_READ, NO_WRITE } from './operation.ts';
 import { behind, type Range } from './range.ts';
+import type { ScanPage, ScanRow } from './results.ts';
 import { isLostForGood, retryClass } from './retry-policy.ts';
 import { type PageQuery, readPage } from './scan.ts';
 import type { Position } from './watch-position.ts';

@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, it } from 'vitest';
+import { createHttpServer, type HttpServer } from '../wire/server/http.ts';
 import { RingkeepError } from './errors.ts';
-import { createHttpServer, type HttpServer } from './http.ts';
 import { createLog, type LogLevel, levelFromEnvironment, silentLog } from './log.ts';
 import { boundedLabel, Counter, createRegistry, OTHER_LABEL } from './metrics.ts';
 

@@ -6,8 +6,8 @@
 
 import type { Keyspace } from '../client/keyspace.ts';
 import { inTurn } from '../client/many.ts';
-import type { ScanPage, ScanRow } from '../client/operation.ts';
 import { partitionsOf } from '../client/range.ts';
+import type { ScanPage, ScanRow } from '../client/results.ts';
 import { type PageQuery, readPage, scanRows } from '../client/scan.ts';
 import { NO_BYTES } from '../common/bytes.ts';
 import { BATCH_OPERATIONS_MAX } from '../common/limits.ts';

@@ -4,8 +4,8 @@
  * INVARIANT: a failure is told by every read from there on, until `seek()`, and never looks like the end.
  */
 import { AbstractIterator, type AbstractIteratorOptions } from 'abstract-level';
-import type { ScanRow } from '../client/operation.ts';
 import type { Range } from '../client/range.ts';
+import type { ScanRow } from '../client/results.ts';
 import type { PageQuery } from '../client/scan.ts';
 import { asBuffer } from '../common/bytes.ts';
 import { levelError } from './errors.ts';

@@ -5,9 +5,9 @@
 
 import { CODEC_TAGS } from '../client/codec.ts';
 import type { KeyspaceContext } from '../client/keyspace-context.ts';
-import type { ScanPage, ScanRow } from '../client/operation.ts';
 import { behind, partitionsOf } from '../client/range.ts';
 import { ReadView } from '../client/read-view.ts';
+import type { ScanPage, ScanRow } from '../client/results.ts';
 import { type PageQuery, readPage, scanRows } from '../client/scan.ts';
 import { NO_BYTES, toLatin1 } from '../common/bytes.ts';
 import { assert, RingkeepError } from '../common/errors.ts';

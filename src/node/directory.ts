@@ -7,15 +7,15 @@ import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { NO_BYTES } from '../common/bytes.ts';
 import type { Finding } from '../common/damage.ts';
-import type { Disk } from '../common/disk.ts';
-import type { Log } from '../common/log.ts';
+import type { Disk } from '../common/disk/disk.ts';
 import {
   copiesOnWrite,
   type DirectoryLock,
   lockDirectory,
   makeDataDirectory,
   NodeDisk,
-} from '../common/node-disk.ts';
+} from '../common/disk/node-disk.ts';
+import type { Log } from '../common/log.ts';
 import { orDamage, removeStore, StoreDamage } from '../common/tables/files.ts';
 import type { Topology } from '../common/topology.ts';
 import type { NodeCoreOptions } from './core/api.ts';

@@ -15,9 +15,9 @@
  */
 import { crc32c } from '../common/crc32c.ts';
 import { LOG_END_LOST } from '../common/damage.ts';
-import { type Disk, DiskError } from '../common/disk.ts';
+import { type Disk, DiskError } from '../common/disk/disk.ts';
+import { LOCK_NAME } from '../common/disk/node-disk.ts';
 import { assert, RingkeepError } from '../common/errors.ts';
-import { LOCK_NAME } from '../common/node-disk.ts';
 
 /** Version of the data directory's layout that this build writes and reads. */
 export const FORMAT_VERSION = 1;

@@ -11,9 +11,8 @@
  * INVARIANT: after the first failed write no later one is tried, so that no gap can arise. Reads go on.
  */
 import { performance } from 'node:perf_hooks';
-import type { Callback } from '../common/disk.ts';
-import { DiskError } from '../common/disk.ts';
-import { assert } from '../common/errors.ts';
+import type { Callback } from '../common/disk/disk.ts';
+import { DiskError } from '../common/disk/disk.ts';
 import {
   isCorruption,
   type LevelDatabase,
@@ -21,7 +20,8 @@ import {
   openLevel,
   readFigures,
   toDiskError,
-} from '../common/leveldb.ts';
+} from '../common/disk/leveldb.ts';
+import { assert } from '../common/errors.ts';
 import { StoreDamage, StoreFiles } from '../common/tables/files.ts';
 import { manifestName } from '../common/tables/manifest.ts';
 import { closedError, RangeRemoval } from './range-removal.ts';

@@ -3,21 +3,26 @@
  * the node does is decided in `core/`; this file only puts the parts together.
  * INVARIANT: nothing is answered before the WAL's tail has been made durable again (`openWal` does that first).
  */
-import { DiskError } from '../common/disk.ts';
+import { DiskError } from '../common/disk/disk.ts';
 import { FailStop, type RingkeepError } from '../common/errors.ts';
-import { hotFigures, hotJson } from '../common/hot.ts';
-import { createHttpServer, type HttpServer } from '../common/http.ts';
 import * as limits from '../common/limits.ts';
 import { createLog, type Log } from '../common/log.ts';
 import type { StoreDamage } from '../common/tables/files.ts';
 import type { Topology } from '../common/topology.ts';
-import type { NodeStatus } from '../common/wire/admin-messages.ts';
-import { advertisedLoopback, checkOwnAddresses } from '../common/wire/advertised.ts';
-import { grpcConnector } from '../common/wire/connections.ts';
-import type { Connector, ServerIdentity } from '../common/wire/contract.ts';
-import { makeHello } from '../common/wire/handshake.ts';
-import type { ControllerMessage, Heartbeat, Hello, Welcome } from '../common/wire/messages.ts';
-import { createServer, type WireServer } from '../common/wire/server.ts';
+import { advertisedLoopback, checkOwnAddresses, grpcConnector } from '../wire/dial/index.ts';
+import {
+  type Connector,
+  type ControllerMessage,
+  type Heartbeat,
+  type Hello,
+  hotFigures,
+  hotJson,
+  makeHello,
+  type NodeStatus,
+  type ServerIdentity,
+  type Welcome,
+} from '../wire/protocol/index.ts';
+import { createHttpServer, createServer, type HttpServer, type WireServer } from '../wire/server/index.ts';
 import { NodeCore } from './core/node-core.ts';
 import { DamageDesk } from './damage/damage-desk.ts';
 import { Findings } from './damage/findings.ts';

@@ -1,6 +1,6 @@
 /** What a node inside a test is given in the place of its machine: time, chance, network, disk. A node in production has none of it. */
-import type { Disk } from '../common/disk.ts';
-import type { Services } from '../common/wire/contract.ts';
+import type { Disk } from '../common/disk/disk.ts';
+import type { Services } from '../wire/protocol/index.ts';
 import type { NodeStore } from './level-store.ts';
 import type { Engine } from './shell/engine.ts';
 

@@ -1,9 +1,9 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { RingkeepError } from '../common/errors.ts';
 import type { Log, LogFields } from '../common/log.ts';
-import type { Peer, Session, SessionHandlers } from '../common/wire/contract.ts';
-import { makeHello } from '../common/wire/handshake.ts';
-import type { AddressCheck, Hello, Welcome } from '../common/wire/messages.ts';
+import type { Peer, Session, SessionHandlers } from '../wire/protocol/contract.ts';
+import { makeHello } from '../wire/protocol/handshake.ts';
+import type { AddressCheck, Hello, Welcome } from '../wire/protocol/messages.ts';
 import { AddressChecks } from './address-checks.ts';
 
 interface Attempt {

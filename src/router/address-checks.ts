@@ -9,9 +9,13 @@ import type { Clock } from '../common/clock.ts';
 import type { RingkeepError } from '../common/errors.ts';
 import { PROTOCOL_MAX } from '../common/limits.ts';
 import type { Log } from '../common/log.ts';
-import type { Connector, Peer, Session } from '../common/wire/contract.ts';
-import { makeHello } from '../common/wire/handshake.ts';
-import type { AddressCheck } from '../common/wire/messages.ts';
+import {
+  type AddressCheck,
+  type Connector,
+  makeHello,
+  type Peer,
+  type Session,
+} from '../wire/protocol/index.ts';
 
 /** A node that cannot be reached where it says. */
 export interface AddressTrouble {

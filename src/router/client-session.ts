@@ -3,8 +3,7 @@
  * event, which leave together. Everything else is its host's (proxy.ts). A unary call is a session of one request.
  * INVARIANT: `open` holds exactly the requests that still need their reply with `end`.
  */
-import type { Peer, SessionConnection, SessionSink } from '../common/wire/contract.ts';
-import type { Credit, Reply, Request } from '../common/wire/messages.ts';
+import type { Credit, Peer, Reply, Request, SessionConnection, SessionSink } from '../wire/protocol/index.ts';
 import type { Forward, ForwardOwner } from './forward.ts';
 
 /** Takes what clients send. */

@@ -10,10 +10,15 @@ import { randomInt } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '../common/errors.ts';
 import { SCRUB_RUNS_MAX } from '../common/limits.ts';
-import { badReplicas, blankScrub, withRepair } from '../common/scrub.ts';
 import type { NodeRecord, Replica, Topology } from '../common/topology.ts';
-import type { PartitionScrub, ScrubReply } from '../common/wire/admin-messages.ts';
-import type { ScrubOrder } from '../common/wire/contract.ts';
+import {
+  badReplicas,
+  blankScrub,
+  type PartitionScrub,
+  type ScrubOrder,
+  type ScrubReply,
+  withRepair,
+} from '../wire/protocol/index.ts';
 
 /** What it needs of its router; times in ms. */
 export interface ScrubSurroundings {

@@ -9,16 +9,21 @@
 import { RingkeepError } from '../common/errors.ts';
 import type { Log, LogFields } from '../common/log.ts';
 import type { AckDefaults, Replica, Topology } from '../common/topology.ts';
-import type { MovesReply, MovesRequest, NodeStatus } from '../common/wire/admin-messages.ts';
 import type {
   AckChange,
   AttachSink,
   ControlHandler,
   ControlPush,
+  MovesReply,
+  MovesRequest,
+  NodeMessage,
+  NodeStatus,
   Opening,
   Peer,
-} from '../common/wire/contract.ts';
-import type { NodeMessage, Prepare, ReplicaReport, Seal } from '../common/wire/messages.ts';
+  Prepare,
+  ReplicaReport,
+  Seal,
+} from '../wire/protocol/index.ts';
 import type { AddressChecks } from './address-checks.ts';
 import type { Controller } from './controller/controller.ts';
 import type { RebalanceStatus } from './controller/rebalance.ts';

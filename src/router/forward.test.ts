@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { putRequest } from '../../test/support/wire.ts';
-import type { Request } from '../common/wire/messages.ts';
+import type { Request } from '../wire/protocol/messages.ts';
 import { createForward, detach, FORWARDS_MAX, forwardAgain } from './forward.ts';
 import type { Route } from './routing.ts';
 

@@ -7,11 +7,15 @@
  */
 
 import type { ErrorCode, Outcome } from '../common/errors.ts';
-import { NO_DETAILS } from '../common/failure.ts';
-import { heldBytes } from '../common/held-bytes.ts';
 import { CLIENT_ID_BYTES, REQUEST_TIMEOUT_MS, REQUEST_TIMEOUT_MS_MAX } from '../common/limits.ts';
-import { nodeOfView } from '../common/read-view-id.ts';
-import type { Failure, Reply, Request } from '../common/wire/messages.ts';
+import {
+  type Failure,
+  heldBytes,
+  NO_DETAILS,
+  nodeOfView,
+  type Reply,
+  type Request,
+} from '../wire/protocol/index.ts';
 import type { Route } from './routing.ts';
 
 /** Times that one request is sent to nodes. */

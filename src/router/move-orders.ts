@@ -4,7 +4,7 @@
  */
 import { RingkeepError } from '../common/errors.ts';
 import type { MoveSettings } from '../common/topology.ts';
-import type { Move, MoveChange, MovesReply, MovesRequest } from '../common/wire/admin-messages.ts';
+import type { Move, MoveChange, MovesReply, MovesRequest } from '../wire/protocol/index.ts';
 import type { MoveConfiguration } from './controller/cluster-settings.ts';
 import type { Controller } from './controller/controller.ts';
 import type { MoveStatus } from './controller/rebalance.ts';

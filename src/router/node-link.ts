@@ -8,10 +8,15 @@
 import type { Clock } from '../common/clock.ts';
 import { assert, RingkeepError } from '../common/errors.ts';
 import type { Log } from '../common/log.ts';
-import type { Connector, Session } from '../common/wire/contract.ts';
-import type { Hello, Reply, Welcome } from '../common/wire/messages.ts';
-import { type ConnectionSignals, type Reconnecting, reconnecting } from '../common/wire/reconnecting.ts';
-import { sinceProtocol } from '../common/wire/versions.ts';
+import { type ConnectionSignals, type Reconnecting, reconnecting } from '../wire/dial/index.ts';
+import {
+  type Connector,
+  type Hello,
+  type Reply,
+  type Session,
+  sinceProtocol,
+  type Welcome,
+} from '../wire/protocol/index.ts';
 import type { Forward } from './forward.ts';
 
 /** Told what becomes of requests. */

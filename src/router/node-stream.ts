@@ -4,15 +4,17 @@
  * what cannot be sent now is dropped, since the controller core repeats it.
  */
 import type { Topology } from '../common/topology.ts';
-import type { ControlPush, Opening, Peer } from '../common/wire/contract.ts';
 import type {
+  ControlPush,
   Heartbeat,
   NodeMessage,
+  Opening,
+  Peer,
   Prepare,
   ReplicaFigures,
   ReplicaReport,
   Seal,
-} from '../common/wire/messages.ts';
+} from '../wire/protocol/index.ts';
 import type { NodeAttachment } from './controller/types.ts';
 
 export class NodeStream {

@@ -3,7 +3,7 @@ import type { Clock } from '../common/clock.ts';
 import { ROUTER_NODE_REQUESTS_MAX, ROUTER_REQUEST_BYTES_MAX, ROUTER_REQUESTS_MAX } from '../common/limits.ts';
 import type { Log } from '../common/log.ts';
 import type { NodeRecord } from '../common/topology.ts';
-import type { Connector } from '../common/wire/contract.ts';
+import type { Connector } from '../wire/protocol/index.ts';
 
 /** Requests and bytes that a router holds; the defaults are those of limits.ts. */
 export interface ProxyLimits {

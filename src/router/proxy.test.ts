@@ -10,8 +10,8 @@ import {
   type ScriptedNodeServer,
 } from '../../test/support/router.ts';
 import { receiptReply, until } from '../../test/support/wire.ts';
-import { QUORUM_GET } from '../common/reads.ts';
-import type { Request } from '../common/wire/messages.ts';
+import type { Request } from '../wire/protocol/messages.ts';
+import { QUORUM_GET } from '../wire/protocol/reads.ts';
 import { FORWARDS_MAX } from './forward.ts';
 
 let router: ProxyUnderTest;

@@ -11,9 +11,16 @@ import { type ErrorCode, RingkeepError } from '../common/errors.ts';
 import * as limits from '../common/limits.ts';
 import { goesToLeader, lessLoaded } from '../common/replica-choice.ts';
 import type { Topology } from '../common/topology.ts';
-import type { KeyValueHandler, Peer, SessionConnection, SessionSink } from '../common/wire/contract.ts';
-import { makeHello } from '../common/wire/handshake.ts';
-import type { Credit, Reply, Request } from '../common/wire/messages.ts';
+import {
+  type Credit,
+  type KeyValueHandler,
+  makeHello,
+  type Peer,
+  type Reply,
+  type Request,
+  type SessionConnection,
+  type SessionSink,
+} from '../wire/protocol/index.ts';
 import { ClientSession, type ClientSessionHost } from './client-session.ts';
 import {
   askedPartition,

@@ -1,6 +1,6 @@
 /** How many requests a router holds, and of how many bytes; what is beyond its bounds is refused before anything is done with it (G9). */
 import { OVERLOADED_RETRY_AFTER_MS } from '../common/limits.ts';
-import type { Reply } from '../common/wire/messages.ts';
+import type { Reply } from '../wire/protocol/index.ts';
 import { type Forward, failureReply } from './forward.ts';
 import type { ProxyLimits } from './proxy-options.ts';
 import type { Bound, RequestCounters } from './request-counters.ts';

@@ -4,8 +4,7 @@
  * INVARIANT: as many series as operations times known codes, whatever nodes and clients send.
  */
 import type { ErrorCode } from '../common/errors.ts';
-import { isErrorCode } from '../common/failure.ts';
-import type { Reply, Request } from '../common/wire/messages.ts';
+import { isErrorCode, type Reply, type Request } from '../wire/protocol/index.ts';
 import { OPERATIONS } from './forward.ts';
 
 /** Which bound refused a request: requests or bytes in total, of one node, of partitions without a leader. */

@@ -3,7 +3,7 @@
  * INVARIANT: labels come from fixed sets (operations, codes, bounds, event names of our own) or are node ids (`target`).
  */
 import { boundedLabel, Counter, createRegistry, Gauge, type Registry } from '../common/metrics.ts';
-import type { ServerStats } from '../common/wire/server.ts';
+import type { ServerStats } from '../wire/server/index.ts';
 import type { RebalanceStatus } from './controller/rebalance.ts';
 import type { ControllerStatus } from './controller/types.ts';
 import type { ControllerCounts } from './controller-shell.ts';

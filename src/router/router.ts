@@ -8,22 +8,32 @@
 import { randomInt } from 'node:crypto';
 import { join } from 'node:path';
 import { systemClock } from '../common/clock.ts';
+import { makeDataDirectory, NodeDisk } from '../common/disk/node-disk.ts';
 import { FailStop, RingkeepError } from '../common/errors.ts';
-import { askHot, hotFigures, hotJson } from '../common/hot.ts';
-import { createHttpServer, type Health, type HttpServer } from '../common/http.ts';
 import * as limits from '../common/limits.ts';
 import { createLog, type Log, type LogLevel } from '../common/log.ts';
-import { makeDataDirectory, NodeDisk } from '../common/node-disk.ts';
 import { createRandom } from '../common/random.ts';
 import { ACK_DEFAULTS, type AckLevel, type NodeRecord, type Topology } from '../common/topology.ts';
-import { parseAddress } from '../common/wire/address.ts';
-import type { HotReply, StatusReply } from '../common/wire/admin-messages.ts';
-import { checkOwnAddresses } from '../common/wire/advertised.ts';
-import { grpcConnector } from '../common/wire/connections.ts';
-import type { AdminHandler, Connector, Services } from '../common/wire/contract.ts';
-import { makeHello } from '../common/wire/handshake.ts';
-import type { Hello } from '../common/wire/messages.ts';
-import { createServer, type WireServer } from '../common/wire/server.ts';
+import { checkOwnAddresses, grpcConnector, parseAddress } from '../wire/dial/index.ts';
+import {
+  type AdminHandler,
+  askHot,
+  type Connector,
+  type Hello,
+  type HotReply,
+  hotFigures,
+  hotJson,
+  makeHello,
+  type Services,
+  type StatusReply,
+} from '../wire/protocol/index.ts';
+import {
+  createHttpServer,
+  createServer,
+  type Health,
+  type HttpServer,
+  type WireServer,
+} from '../wire/server/index.ts';
 import { AddressChecks, type AddressTrouble } from './address-checks.ts';
 import { ClusterScrubs } from './cluster-scrubs.ts';
 import { Controller } from './controller/controller.ts';

@@ -3,8 +3,8 @@ import { afterEach, expect, it } from 'vitest';
 import { found, get, ProxyUnderTest, put, refusal } from '../../test/support/router.ts';
 import { receiptReply, until } from '../../test/support/wire.ts';
 import { SALT_PROTOCOL } from '../common/limits.ts';
-import { QUORUM_GET } from '../common/reads.ts';
-import type { Reply, Request } from '../common/wire/messages.ts';
+import type { Reply, Request } from '../wire/protocol/messages.ts';
+import { QUORUM_GET } from '../wire/protocol/reads.ts';
 
 let router: ProxyUnderTest;
 afterEach(() => router.stop());

@@ -4,8 +4,7 @@
  * INVARIANT: `request.saltIn` of a get that goes to a node is what was chosen here, whatever a client has sent.
  */
 import type { Clock } from '../common/clock.ts';
-import { isHomeward, SaltHints, saltedWay } from '../common/salt-hints.ts';
-import type { Reply } from '../common/wire/messages.ts';
+import { isHomeward, type Reply, SaltHints, saltedWay } from '../wire/protocol/index.ts';
 import { askedPartition, type Forward } from './forward.ts';
 import type { NodeLink } from './node-link.ts';
 import type { RequestCounters } from './request-counters.ts';

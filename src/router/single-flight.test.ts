@@ -9,8 +9,8 @@ import {
   type ScriptedNodeServer,
 } from '../../test/support/router.ts';
 import { until, valueReply } from '../../test/support/wire.ts';
-import { QUORUM_GET } from '../common/reads.ts';
-import type { Reply, Request } from '../common/wire/messages.ts';
+import type { Reply, Request } from '../wire/protocol/messages.ts';
+import { QUORUM_GET } from '../wire/protocol/reads.ts';
 import { FLIGHTS_MAX } from './single-flight.ts';
 
 let router: ProxyUnderTest;

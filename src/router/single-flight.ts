@@ -5,7 +5,7 @@
  */
 import { toLatin1 } from '../common/bytes.ts';
 import { goesToLeader } from '../common/replica-choice.ts';
-import type { Reply, Request } from '../common/wire/messages.ts';
+import type { Reply, Request } from '../wire/protocol/index.ts';
 import { createForward, type Forward, type ForwardOwner } from './forward.ts';
 
 /** Of one key, so many are under way at a time. */

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { partitionRecord, topologyOf } from '../../test/support/router.ts';
 import type { Topology } from '../common/topology.ts';
-import type { TopologyPush } from '../common/wire/contract.ts';
-import { makeHello } from '../common/wire/handshake.ts';
+import type { TopologyPush } from '../wire/protocol/contract.ts';
+import { makeHello } from '../wire/protocol/handshake.ts';
 import { TopologyHub } from './topology-hub.ts';
 
 const PEER = { hello: makeHello({ role: 'client' }), protocol: 1, remote: '' };

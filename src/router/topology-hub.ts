@@ -5,7 +5,7 @@
  */
 import { RingkeepError } from '../common/errors.ts';
 import type { Topology } from '../common/topology.ts';
-import type { EndSink, Peer, TopologyHandler, TopologyPush } from '../common/wire/contract.ts';
+import type { EndSink, Peer, TopologyHandler, TopologyPush } from '../wire/protocol/index.ts';
 
 /** Unread bytes from which on a watcher is behind. */
 const BEHIND_BYTES = 1024 * 1024;

@@ -3,7 +3,7 @@
  * all of its traffic, that of clients in other processes too. Handshakes and pings are below it, and pass.
  */
 import { RingkeepError } from '../common/errors.ts';
-import type { AdminHandler, Peer, Services, StreamEnd } from '../common/wire/contract.ts';
+import type { AdminHandler, Peer, Services, StreamEnd } from '../wire/protocol/index.ts';
 import { CLIENT, type Network, ROUTER } from './network.ts';
 
 type Pass = (deliver: () => void) => void;

@@ -1,10 +1,8 @@
 /** Takes the receipts of writes away on their last hop. The client is told at once what it would conclude when its time is over. */
 import { bytesEqual } from '../common/bytes.ts';
 import { RingkeepError } from '../common/errors.ts';
-import { toFailure } from '../common/failure.ts';
 import { REQUEST_TIMEOUT_MS_MAX } from '../common/limits.ts';
-import type { KeyValueHandler } from '../common/wire/contract.ts';
-import type { Reply, Request } from '../common/wire/messages.ts';
+import { type KeyValueHandler, type Reply, type Request, toFailure } from '../wire/protocol/index.ts';
 
 /** Not what a lease sends by itself, at any time: a touch of a version. */
 function isWrite({ sequence, operation, condition }: Request): boolean {

@@ -1,7 +1,7 @@
 /** A node's store without files. It keeps the contract of `Store`; what was not synced is gone when it is opened again, as in LevelDB's. */
 import { createRequire } from 'node:module';
 import { toLatin1 } from '../common/bytes.ts';
-import type { Callback } from '../common/disk.ts';
+import type { Callback } from '../common/disk/disk.ts';
 import type { LevelStoreFigures, NodeStore } from '../node/level-store.ts';
 import { closedError } from '../node/range-removal.ts';
 import { BatchTimes } from '../node/storage-figures.ts';

@@ -3,13 +3,13 @@ import { join } from 'node:path';
 import { RingkeepError } from '../common/errors.ts';
 import type { Log } from '../common/log.ts';
 import { createRandom, type Random } from '../common/random.ts';
-import { SimDisk } from '../common/sim-disk.ts';
-import type { Services } from '../common/wire/contract.ts';
 import { type RunningNode, startNode } from '../node/node.ts';
 import type { NodeInside, NodeMemory, NodeSurroundings } from '../node/surroundings.ts';
+import type { Services } from '../wire/protocol/index.ts';
 import type { TestNode } from './api.ts';
 import { MemoryStore } from './memory-store.ts';
 import type { Network } from './network.ts';
+import { SimDisk } from './sim-disk.ts';
 import type { SteeredClock } from './steered-clock.ts';
 
 export const ANY_PORT = '127.0.0.1:0';

@@ -3,9 +3,9 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
-import { type Disk, DiskError, type DiskFile } from '../../src/common/disk.ts';
-import { NodeDisk } from '../../src/common/node-disk.ts';
-import { SimDisk } from '../../src/common/sim-disk.ts';
+import { type Disk, DiskError, type DiskFile } from '../../src/common/disk/disk.ts';
+import { NodeDisk } from '../../src/common/disk/node-disk.ts';
+import { SimDisk } from '../../src/testing/sim-disk.ts';
 
 const roots: string[] = [];
 afterEach(() => {

@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { Level } from 'level';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { NodeDisk } from '../../src/common/node-disk.ts';
+import { NodeDisk } from '../../src/common/disk/node-disk.ts';
 import { type LevelStore, openLevelStore } from '../../src/node/level-store.ts';
 import type { Store, StoreRow, StoreView } from '../../src/node/store.ts';
 import { call, temporaryDirectory } from './callbacks.ts';

@@ -6,7 +6,7 @@ import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { Level } from 'level';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { NodeDisk } from '../../src/common/node-disk.ts';
+import { NodeDisk } from '../../src/common/disk/node-disk.ts';
 import { createRandom } from '../../src/common/random.ts';
 import { type StoreDamage, StoreFiles } from '../../src/common/tables/files.ts';
 import { type LevelStore, openLevelStore } from '../../src/node/level-store.ts';

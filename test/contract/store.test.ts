@@ -4,8 +4,8 @@
  */
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { DiskError } from '../../src/common/disk.ts';
-import { NodeDisk } from '../../src/common/node-disk.ts';
+import { DiskError } from '../../src/common/disk/disk.ts';
+import { NodeDisk } from '../../src/common/disk/node-disk.ts';
 import { openLevelStore } from '../../src/node/level-store.ts';
 import type { Page, PageRange, Store, StoreRow, StoreView } from '../../src/node/store.ts';
 import { MemoryStore } from '../../src/testing/memory-store.ts';

@@ -5,8 +5,8 @@
 import { randomBytes } from 'node:crypto';
 import { expect, it } from 'vitest';
 import { connect } from '../../src/client/index.ts';
-import { makeHello } from '../../src/common/wire/handshake.ts';
-import { hotCodecs, methods } from '../../src/common/wire/schema.ts';
+import { hotCodecs, methods } from '../../src/wire/codecs/schema.ts';
+import { makeHello } from '../../src/wire/protocol/handshake.ts';
 import {
   BrokenClient,
   grpcFrame,

@@ -9,9 +9,9 @@ import { expect, it } from 'vitest';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { crc32c } from '../../src/common/crc32c.ts';
 import { RingkeepError } from '../../src/common/errors.ts';
-import { grpcConnector } from '../../src/common/wire/connections.ts';
-import { makeHello } from '../../src/common/wire/handshake.ts';
-import type { Hello } from '../../src/common/wire/messages.ts';
+import { grpcConnector } from '../../src/wire/dial/connections.ts';
+import { makeHello } from '../../src/wire/protocol/handshake.ts';
+import type { Hello } from '../../src/wire/protocol/messages.ts';
 import { runCommand } from '../support/command.ts';
 import { ClusterProcess, eventually, type ProcessCluster, startCluster } from '../support/processes.ts';
 

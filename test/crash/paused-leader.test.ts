@@ -5,9 +5,9 @@
 import { randomBytes } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { LINEARIZABLE_GET } from '../../src/common/reads.ts';
 import type { Topology } from '../../src/common/topology.ts';
-import type { AckName } from '../../src/common/wire/messages.ts';
+import type { AckName } from '../../src/wire/protocol/messages.ts';
+import { LINEARIZABLE_GET } from '../../src/wire/protocol/reads.ts';
 import { keysOf, Load } from '../support/load.ts';
 import { eventually, ledBy, type ProcessCluster, startCluster } from '../support/processes.ts';
 import { nameOf, openingWrite, type RawReply, RawSession } from '../support/raw-session.ts';

@@ -10,10 +10,10 @@ import { statusAt } from '../../src/cli/common-options.ts';
 import { damageIn } from '../../src/cli/shown-damage.ts';
 import type { DamageReport } from '../../src/common/damage.ts';
 import { createLog } from '../../src/common/log.ts';
-import { grpcConnector } from '../../src/common/wire/connections.ts';
-import { makeHello } from '../../src/common/wire/handshake.ts';
 import { type RunningNode, startNode } from '../../src/node/node.ts';
 import { type RunningRouter, startRouter } from '../../src/router/router.ts';
+import { grpcConnector } from '../../src/wire/dial/connections.ts';
+import { makeHello } from '../../src/wire/protocol/handshake.ts';
 
 export const PARTITIONS = 3;
 export const WHOLE_MS = 30_000;

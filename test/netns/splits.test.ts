@@ -7,7 +7,7 @@ import { afterEach, expect } from 'vitest';
 import { kernelLinkFaults } from '../../src/chaos/faults/kernel-links.ts';
 import { Namespaces } from '../../src/chaos/namespaces.ts';
 import { connect } from '../../src/client/index.ts';
-import { LINEARIZABLE_GET } from '../../src/common/reads.ts';
+import { LINEARIZABLE_GET } from '../../src/wire/protocol/reads.ts';
 import { itIf, passThrough, underLoad } from '../support/faults.ts';
 import { keysOf } from '../support/load.ts';
 import { eventually, ledBy, type ProcessCluster, prepareCluster } from '../support/processes.ts';

@@ -9,6 +9,8 @@ import { toLatin1 } from '../../src/common/bytes.ts';
 import type { ErrorCode } from '../../src/common/errors.ts';
 import { partitionOf } from '../../src/common/hash.ts';
 import type { HistoryOutput } from '../../src/common/history.ts';
+import { decodeEntry } from '../../src/node/core/entry.ts';
+import { userKey } from '../../src/node/core/layout.ts';
 import type {
   Condition,
   GetOperation,
@@ -16,9 +18,7 @@ import type {
   Reply,
   Request,
   Value,
-} from '../../src/common/wire/messages.ts';
-import { decodeEntry } from '../../src/node/core/entry.ts';
-import { userKey } from '../../src/node/core/layout.ts';
+} from '../../src/wire/protocol/messages.ts';
 import { Floors } from './floors.ts';
 import { type GhostPartition, type KeyState, requestName } from './ghost.ts';
 import type { Invariants } from './invariants.ts';

@@ -4,8 +4,8 @@
  * It takes no part in what the messages mean.
  */
 import type { Topology } from '../../src/common/topology.ts';
-import type { Heartbeat, Prepare, ReplicaReport, Seal, SealReply } from '../../src/common/wire/messages.ts';
 import type { NodeAttachment } from '../../src/router/controller/types.ts';
+import type { Heartbeat, Prepare, ReplicaReport, Seal, SealReply } from '../../src/wire/protocol/messages.ts';
 import type { Connection, Network } from './network.ts';
 
 /** From a node: one of the fields is set. */

@@ -4,7 +4,7 @@
  */
 import { RingkeepError } from '../../src/common/errors.ts';
 import type { Topology } from '../../src/common/topology.ts';
-import type { Subscription, WatchHandlers } from '../../src/common/wire/contract.ts';
+import type { Subscription, WatchHandlers } from '../../src/wire/protocol/contract.ts';
 import { guarded } from './sim-clock.ts';
 import type { SimNode } from './sim-node.ts';
 import type { SessionConnector, SimSessions } from './sim-sessions.ts';

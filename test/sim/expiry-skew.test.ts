@@ -3,7 +3,7 @@
  * the difference of the two clocks, and by no more.
  */
 import { expect, it } from 'vitest';
-import { LINEARIZABLE_GET } from '../../src/common/reads.ts';
+import { LINEARIZABLE_GET } from '../../src/wire/protocol/reads.ts';
 import { Bench } from '../support/sim-bench.ts';
 
 const TTL_MS = 6_000;

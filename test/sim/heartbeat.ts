@@ -1,6 +1,7 @@
 /** What a simulated node tells the controllers of itself. */
-import type { Heartbeat } from '../../src/common/wire/messages.ts';
+
 import type { NodeCore } from '../../src/node/core/node-core.ts';
+import type { Heartbeat } from '../../src/wire/protocol/messages.ts';
 
 /** Returns a heartbeat; a simulated disk has no size. */
 export function heartbeatOf(

@@ -6,7 +6,6 @@
  */
 import { crc32c } from '../../src/common/crc32c.ts';
 import { type PartitionRecord, quorumSize, type Replica } from '../../src/common/topology.ts';
-import type { PeerMessage, ReplicaReport, SealReply } from '../../src/common/wire/messages.ts';
 import type { RecoveredReplica, WalAppend } from '../../src/node/wal/types.ts';
 import {
   REVISION_JUMP,
@@ -14,6 +13,8 @@ import {
   sameRecord,
   transitionProblem,
 } from '../../src/router/controller/record-rules.ts';
+import type { ReplicaReport, SealReply } from '../../src/wire/protocol/messages.ts';
+import type { PeerMessage } from '../../src/wire/protocol/peer-messages.ts';
 import { Facts, type NodeFacts, type PartitionFacts } from './facts.ts';
 import type { GhostPartition } from './ghost.ts';
 import { type ShadowLog, ShadowWal } from './shadow.ts';

@@ -2,8 +2,9 @@
  * The clients' connections to one simulated node: which requests are open on each, so that every reply is checked against
  * its request on its way out. It takes no part in what requests mean.
  */
-import type { Reply, Request } from '../../src/common/wire/messages.ts';
+
 import type { Wal } from '../../src/node/wal/types.ts';
+import type { Reply, Request } from '../../src/wire/protocol/messages.ts';
 import type { ClientChecks } from './client-checks.ts';
 import type { World } from './world.ts';
 

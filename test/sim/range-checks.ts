@@ -3,17 +3,17 @@
  * than anybody had been shown before it was asked for; in a read view that entry stays the same. An answer of a watch tells what the committed
  * entries up to its index have done, each once and in order. The ghost is what they are compared with, entry by entry.
  */
-import type { ScanPage, ScanRow } from '../../src/client/operation.ts';
+import type { ScanPage, ScanRow } from '../../src/client/results.ts';
 import { toLatin1 } from '../../src/common/bytes.ts';
 import { CODEC_COUNTER } from '../../src/common/text.ts';
+import { keyCommands } from '../../src/node/core/entry.ts';
+import { userKey } from '../../src/node/core/layout.ts';
 import type {
   Changes,
   ScanOperation,
   Change as Told,
   WatchOperation,
-} from '../../src/common/wire/messages.ts';
-import { keyCommands } from '../../src/node/core/entry.ts';
-import { userKey } from '../../src/node/core/layout.ts';
+} from '../../src/wire/protocol/messages.ts';
 import { type ClientChecks, CODEC_BYTES, type Operation } from './client-checks.ts';
 import type { GhostEntry, GhostPartition, KeyState } from './ghost.ts';
 import { isSpread } from './spread-checks.ts';

@@ -5,13 +5,14 @@
 import { DirectRoutes } from '../../src/client/direct.ts';
 import { Engine } from '../../src/client/engine.ts';
 import { ClientReporter } from '../../src/client/events.ts';
-import { DEFAULT_READ, NO_WRITE, Operation, type ScanPage } from '../../src/client/operation.ts';
+import { DEFAULT_READ, NO_WRITE, Operation } from '../../src/client/operation.ts';
+import type { ScanPage } from '../../src/client/results.ts';
 import { RETRY_DEFAULTS } from '../../src/client/retry-policy.ts';
 import { RoutedRoutes } from '../../src/client/routed.ts';
 import { NO_BYTES } from '../../src/common/bytes.ts';
 import type { RingkeepError } from '../../src/common/errors.ts';
 import { VALUE_BYTES_CEILING } from '../../src/common/limits.ts';
-import type { Changes, ScanOperation, WatchOperation } from '../../src/common/wire/messages.ts';
+import type { Changes, ScanOperation, WatchOperation } from '../../src/wire/protocol/messages.ts';
 import { type DirectSurroundings, directTransport } from './direct-transport.ts';
 import { guarded, simClock } from './sim-clock.ts';
 import type { World } from './world.ts';

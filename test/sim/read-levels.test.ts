@@ -1,6 +1,6 @@
 /** What docs/CONSISTENCY.md says of each level of reads beside its guarantee: who answers while the network is split or voters are away. */
 import { describe, expect, it } from 'vitest';
-import { LINEARIZABLE_GET, QUORUM_GET } from '../../src/common/reads.ts';
+import { LINEARIZABLE_GET, QUORUM_GET } from '../../src/wire/protocol/reads.ts';
 import { type Asked, Bench, STALE, session, told } from '../support/sim-bench.ts';
 import type { SimNode } from './sim-node.ts';
 

@@ -1,5 +1,5 @@
 /** What a simulated node says of itself when it attaches to a controller. */
-import type { Register } from '../../src/common/wire/messages.ts';
+import type { Register } from '../../src/wire/protocol/messages.ts';
 import type { SimNode } from './sim-node.ts';
 
 /** Where a node stands, and whether it was started to join a cluster that exists. */

@@ -8,8 +8,8 @@ import type {
   KeyValueHandler,
   SessionConnection,
   SessionHandlers,
-} from '../../src/common/wire/contract.ts';
-import type { Reply, Request } from '../../src/common/wire/messages.ts';
+} from '../../src/wire/protocol/contract.ts';
+import type { Reply, Request } from '../../src/wire/protocol/messages.ts';
 import type { World } from './world.ts';
 
 /** One time that a request was sent to a node. */

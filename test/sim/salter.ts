@@ -4,7 +4,7 @@
  */
 import { NO_BYTES } from '../../src/common/bytes.ts';
 import { createRandom, type Random } from '../../src/common/random.ts';
-import type { Request, SaltOperation } from '../../src/common/wire/messages.ts';
+import type { Request, SaltOperation } from '../../src/wire/protocol/messages.ts';
 import type { SimNode } from './sim-node.ts';
 import { MIXED_PREFIX } from './spread-checks.ts';
 import type { Workload } from './workload.ts';

@@ -5,8 +5,8 @@
 import { NO_BYTES } from '../../src/common/bytes.ts';
 import type { RingkeepError } from '../../src/common/errors.ts';
 import type { Random } from '../../src/common/random.ts';
-import { nodeOfView } from '../../src/common/read-view-id.ts';
-import type { ScanOperation } from '../../src/common/wire/messages.ts';
+import type { ScanOperation } from '../../src/wire/protocol/messages.ts';
+import { nodeOfView } from '../../src/wire/protocol/read-view-id.ts';
 import type { RangeChecks, Walk } from './range-checks.ts';
 import type { RangeClient } from './range-client.ts';
 import type { SimNode } from './sim-node.ts';

@@ -1,5 +1,5 @@
 /** Batches of simulated clients, and idempotency keys: what they ask for, and how it goes on the wire. */
-import type { BatchItem, Condition } from '../../src/common/wire/messages.ts';
+import type { BatchItem, Condition } from '../../src/wire/protocol/messages.ts';
 import type { ClientChecks, Item, Wish } from './client-checks.ts';
 import { CODEC_BYTES } from './client-checks.ts';
 import type { World } from './world.ts';

@@ -16,9 +16,9 @@ import { PartitionSequences, type SessionPin } from '../../src/client/sequences.
 import { Session } from '../../src/client/session.ts';
 import { toLatin1 } from '../../src/common/bytes.ts';
 import { assert, type ErrorCode, type Outcome } from '../../src/common/errors.ts';
-import { fromFailure } from '../../src/common/failure.ts';
 import { partitionOf } from '../../src/common/hash.ts';
-import { LINEARIZABLE_GET, QUORUM_GET } from '../../src/common/reads.ts';
+import { Routing } from '../../src/router/routing.ts';
+import { fromFailure } from '../../src/wire/protocol/failure.ts';
 import type {
   AckName,
   Failure,
@@ -27,8 +27,8 @@ import type {
   Reply,
   Request,
   Value,
-} from '../../src/common/wire/messages.ts';
-import { Routing } from '../../src/router/routing.ts';
+} from '../../src/wire/protocol/messages.ts';
+import { LINEARIZABLE_GET, QUORUM_GET } from '../../src/wire/protocol/reads.ts';
 import { type ClientChecks, CODEC_BYTES, type Operation, type Wish } from './client-checks.ts';
 import { requestName } from './ghost.ts';
 import type { Connection, Network } from './network.ts';

@@ -2,11 +2,12 @@
  * The data directory of a simulated node: disk, store, the production FORMAT file on that disk, and the last topology. It
  * outlives the node's processes. Owns what happens to a directory as a whole: wiped, copied, an old copy put back.
  */
-import { SimDisk } from '../../src/common/sim-disk.ts';
+
 import type { Topology } from '../../src/common/topology.ts';
 import { type Format, openFormat } from '../../src/node/format.ts';
 import { dumpWal } from '../../src/node/wal/dump.ts';
 import { segmentName } from '../../src/node/wal/segment.ts';
+import { SimDisk } from '../../src/testing/sim-disk.ts';
 import type { Invariants } from './invariants.ts';
 import type { ShadowWal } from './shadow.ts';
 import { SimStore } from './sim-store.ts';

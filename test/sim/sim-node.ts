@@ -4,18 +4,19 @@
  * Owns the faults of one node: crash, restart, pause, wipe, flipped bits.
  * INVARIANT: the core is entered by one event at a time; a paused or crashed node runs nothing.
  */
-import { DiskError } from '../../src/common/disk.ts';
+import { DiskError } from '../../src/common/disk/disk.ts';
 import { RingkeepError } from '../../src/common/errors.ts';
 import { HEARTBEAT_MS, PROTOCOL_MAX, TICK_MS } from '../../src/common/limits.ts';
 import { createRandom, type Random } from '../../src/common/random.ts';
 import type { Topology } from '../../src/common/topology.ts';
-import type { PeerMessage, Reply, Request } from '../../src/common/wire/messages.ts';
 import type { NodeCoreOptions } from '../../src/node/core/api.ts';
 import type { Effects } from '../../src/node/core/effects.ts';
 import { NodeCore } from '../../src/node/core/node-core.ts';
 import type { Wal } from '../../src/node/wal/types.ts';
 import { type OpenedWal, openWal } from '../../src/node/wal/wal.ts';
 import type { NodeAttachment } from '../../src/router/controller/types.ts';
+import type { Reply, Request } from '../../src/wire/protocol/messages.ts';
+import type { PeerMessage } from '../../src/wire/protocol/peer-messages.ts';
 import type { ClientChecks } from './client-checks.ts';
 import type { ControlLinks, ToNode } from './control-links.ts';
 import { heartbeatOf } from './heartbeat.ts';

@@ -1,13 +1,12 @@
 /**
  * KeyValue sessions over the simulated network, from clients to routers and from routers to nodes: dialing, hello and
  * welcome, messages of one turn that leave together, goaway, ends. What a request means is for both ends to know.
- * INVARIANT: what the wire's contract promises its users holds here (src/common/wire/contract.ts): every handler call is an
+ * INVARIANT: what the wire's contract promises its users holds here (src/wire/protocol/contract.ts): every handler call is an
  * event of its own, `onEnd` is the last one and says `not_applied` only before the welcome.
  * INVARIANT: nothing is told to a process that has ended; the other end of its sessions hears that they broke.
  */
 import { NO_BYTES } from '../../src/common/bytes.ts';
 import { RingkeepError } from '../../src/common/errors.ts';
-import { fromFailure, toFailure } from '../../src/common/failure.ts';
 import { CONNECT_TIMEOUT_MS, KEY_BYTES_MAX } from '../../src/common/limits.ts';
 import type {
   Connector,
@@ -18,9 +17,10 @@ import type {
   SessionConnection,
   SessionHandlers,
   SessionSink,
-} from '../../src/common/wire/contract.ts';
-import { answerHello, refuseWelcome } from '../../src/common/wire/handshake.ts';
-import type { Failure, Hello, Reply, Request, Welcome } from '../../src/common/wire/messages.ts';
+} from '../../src/wire/protocol/contract.ts';
+import { fromFailure, toFailure } from '../../src/wire/protocol/failure.ts';
+import { answerHello, refuseWelcome } from '../../src/wire/protocol/handshake.ts';
+import type { Failure, Hello, Reply, Request, Welcome } from '../../src/wire/protocol/messages.ts';
 import type { Connection, Network } from './network.ts';
 import { guarded } from './sim-clock.ts';
 import type { SimNode } from './sim-node.ts';

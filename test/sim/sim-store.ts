@@ -7,7 +7,7 @@
  * INVARIANT: rows of a view never change: whoever writes copies the rows first when a view shares them.
  */
 
-import { type Callback, DiskError, type DiskErrorCode } from '../../src/common/disk.ts';
+import { type Callback, DiskError, type DiskErrorCode } from '../../src/common/disk/disk.ts';
 import { assert } from '../../src/common/errors.ts';
 import type { Page, PageRange, Store, StoreRow, StoreView, StoreWrite } from '../../src/node/store.ts';
 import { BadBlocks, spanOf } from './bad-blocks.ts';

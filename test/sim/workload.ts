@@ -1,6 +1,6 @@
 /** What simulated clients do, and how they are seen by a run, whichever way they reach the cluster. */
 
-import type { Condition } from '../../src/common/wire/messages.ts';
+import type { Condition } from '../../src/wire/protocol/messages.ts';
 import type { ClientChecks, Wish } from './client-checks.ts';
 import { isBlind, nextItems } from './sim-batch.ts';
 import { MIXED_PREFIX } from './spread-checks.ts';

@@ -6,13 +6,13 @@
  */
 
 import { assert, RingkeepError } from '../../src/common/errors.ts';
-import { NO_DETAILS } from '../../src/common/failure.ts';
 import { partitionOf } from '../../src/common/hash.ts';
 import { PROTOCOL_MAX } from '../../src/common/limits.ts';
 import type { AckLevel, NodeRecord, PartitionRecord, Topology } from '../../src/common/topology.ts';
-import type { Connector, SessionHandlers, WatchHandlers } from '../../src/common/wire/contract.ts';
-import { answerHello } from '../../src/common/wire/handshake.ts';
-import type { BatchItem, Failure, Hello, Receipt, Reply, Request } from '../../src/common/wire/messages.ts';
+import type { Connector, SessionHandlers, WatchHandlers } from '../../src/wire/protocol/contract.ts';
+import { NO_DETAILS } from '../../src/wire/protocol/failure.ts';
+import { answerHello } from '../../src/wire/protocol/handshake.ts';
+import type { BatchItem, Failure, Hello, Receipt, Reply, Request } from '../../src/wire/protocol/messages.ts';
 
 function toHex(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString('hex');

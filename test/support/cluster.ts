@@ -2,14 +2,14 @@
 import { onTestFinished } from 'vitest';
 import { ledBy } from '../../src/chaos/cluster.ts';
 import type { Topology } from '../../src/common/topology.ts';
-import { grpcConnector } from '../../src/common/wire/connections.ts';
-import { makeHello } from '../../src/common/wire/handshake.ts';
 import {
   type ClusterOptions,
   startCluster,
   type TestCluster,
   type TestNode,
 } from '../../src/testing/index.ts';
+import { grpcConnector } from '../../src/wire/dial/connections.ts';
+import { makeHello } from '../../src/wire/protocol/handshake.ts';
 import { type CommandResult, runCommand } from './command.ts';
 
 export { eventually } from '../../src/chaos/process.ts';

@@ -15,8 +15,8 @@ import {
 } from 'testcontainers';
 import { parse } from 'yaml';
 import type { Topology } from '../../src/common/topology.ts';
-import { grpcConnector } from '../../src/common/wire/connections.ts';
-import { makeHello } from '../../src/common/wire/handshake.ts';
+import { grpcConnector } from '../../src/wire/dial/connections.ts';
+import { makeHello } from '../../src/wire/protocol/handshake.ts';
 import { eventually } from './processes.ts';
 
 type Docker = ReturnType<ContainerRuntimeClient['container']['getById']>;

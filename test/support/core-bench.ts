@@ -5,20 +5,14 @@
 import { PROTOCOL_MAX } from '../../src/common/limits.ts';
 import { makeReplicaId } from '../../src/common/replica-id.ts';
 import type { NodeRecord, PartitionRecord, Replica as ReplicaName } from '../../src/common/topology.ts';
-import type {
-  CounterOrderKind,
-  PeerMessage,
-  Reply,
-  Request,
-  Scrub,
-  SealReply,
-} from '../../src/common/wire/messages.ts';
-import { spokenAt } from '../../src/common/wire/versions.ts';
 import type { CoreEvent, Effects, StoreEffect } from '../../src/node/core/effects.ts';
 import { NodeCore } from '../../src/node/core/node-core.ts';
 import type { Replica } from '../../src/node/core/replica.ts';
 import type { StoreRow, StoreView } from '../../src/node/store.ts';
 import type { ReplicaMeta, WalEntry } from '../../src/node/wal/types.ts';
+import type { Reply, Request, SealReply } from '../../src/wire/protocol/messages.ts';
+import type { CounterOrderKind, PeerMessage, Scrub } from '../../src/wire/protocol/peer-messages.ts';
+import { spokenAt } from '../../src/wire/protocol/versions.ts';
 
 const WALL_START = 1_000_000;
 const MIB = 1024 * 1024;

@@ -2,8 +2,8 @@
 import { expect } from 'vitest';
 import { partitionOf } from '../../src/common/hash.ts';
 import { createRandom } from '../../src/common/random.ts';
-import { LINEARIZABLE_GET } from '../../src/common/reads.ts';
-import type { GetOperation, IncrementOperation, Reply, Request } from '../../src/common/wire/messages.ts';
+import type { GetOperation, IncrementOperation, Reply, Request } from '../../src/wire/protocol/messages.ts';
+import { LINEARIZABLE_GET } from '../../src/wire/protocol/reads.ts';
 import { CoreBench } from './core-bench.ts';
 
 /** Keys of partition 0 of three. */

@@ -10,10 +10,10 @@ import { connect as connectHttp2 } from 'node:http2';
 import { setPriority } from 'node:os';
 import { Client, credentials } from '@grpc/grpc-js';
 import { partitionOf } from '../../src/common/hash.ts';
-import { LINEARIZABLE_GET } from '../../src/common/reads.ts';
-import { makeHello } from '../../src/common/wire/handshake.ts';
-import type { ClientMessage, Request, ServerMessage } from '../../src/common/wire/messages.ts';
-import { methods } from '../../src/common/wire/schema.ts';
+import { methods } from '../../src/wire/codecs/schema.ts';
+import { makeHello } from '../../src/wire/protocol/handshake.ts';
+import type { ClientMessage, Request, ServerMessage } from '../../src/wire/protocol/messages.ts';
+import { LINEARIZABLE_GET } from '../../src/wire/protocol/reads.ts';
 import { grpcFrame } from './garbage.ts';
 import { nameOf, openingWrite, RawSession } from './raw-session.ts';
 

@@ -7,7 +7,7 @@ import type { RingkeepClient } from '../../src/client/client.ts';
 import type { ConnectOptions } from '../../src/client/options.ts';
 import { partitionOf } from '../../src/common/hash.ts';
 import type { Random } from '../../src/common/random.ts';
-import type { Change, Reply, Request, Row } from '../../src/common/wire/messages.ts';
+import type { Change, Reply, Request, Row } from '../../src/wire/protocol/messages.ts';
 import { clientFor } from './client-fixtures.ts';
 import { refusal, type Script, ScriptedNetwork, ScriptedServer } from './client-network.ts';
 

@@ -4,9 +4,9 @@
  */
 import { Client, type ClientDuplexStream, credentials } from '@grpc/grpc-js';
 import { MESSAGE_BYTES_MAX } from '../../src/common/limits.ts';
-import { makeHello } from '../../src/common/wire/handshake.ts';
-import type { ClientMessage, Reply, Request, ServerMessage } from '../../src/common/wire/messages.ts';
-import { methods } from '../../src/common/wire/schema.ts';
+import { methods } from '../../src/wire/codecs/schema.ts';
+import { makeHello } from '../../src/wire/protocol/handshake.ts';
+import type { ClientMessage, Reply, Request, ServerMessage } from '../../src/wire/protocol/messages.ts';
 
 const NO_BYTES = new Uint8Array(0);
 

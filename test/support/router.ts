@@ -1,14 +1,16 @@
 /** What the router's tests share: scripted nodes behind real loopback servers, topologies, a proxy with clients. */
-import { NO_DETAILS } from '../../src/common/failure.ts';
+
 import { partitionOf } from '../../src/common/hash.ts';
 import { silentLog } from '../../src/common/log.ts';
-import { LINEARIZABLE_GET } from '../../src/common/reads.ts';
 import type { NodeRecord, PartitionRecord, Topology } from '../../src/common/topology.ts';
-import { grpcConnector } from '../../src/common/wire/connections.ts';
-import type { Failure, Reply, Request } from '../../src/common/wire/messages.ts';
-import type { StreamLimits, WireServer } from '../../src/common/wire/server.ts';
 import { RequestProxy } from '../../src/router/proxy.ts';
 import type { ProxyOptions } from '../../src/router/proxy-options.ts';
+import { grpcConnector } from '../../src/wire/dial/connections.ts';
+import { NO_DETAILS } from '../../src/wire/protocol/failure.ts';
+import type { Failure, Reply, Request } from '../../src/wire/protocol/messages.ts';
+import { LINEARIZABLE_GET } from '../../src/wire/protocol/reads.ts';
+import type { WireServer } from '../../src/wire/server/server.ts';
+import type { StreamLimits } from '../../src/wire/server/server-stream.ts';
 import {
   listen,
   openClient,

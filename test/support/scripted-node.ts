@@ -5,14 +5,14 @@
  */
 import { mayCreateReplica } from '../../src/common/replica-id.ts';
 import type { PartitionRecord, Replica, Topology } from '../../src/common/topology.ts';
+import { neverLed } from '../../src/router/controller/record-rules.ts';
 import type {
   Prepare,
   ReplicaReport,
   ReplicaState,
   Seal,
   SealReply,
-} from '../../src/common/wire/messages.ts';
-import { neverLed } from '../../src/router/controller/record-rules.ts';
+} from '../../src/wire/protocol/messages.ts';
 
 /** An entry: its epoch and a number unique in the test. */
 export interface Entry {

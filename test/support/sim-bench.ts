@@ -2,8 +2,8 @@
 
 import { expect } from 'vitest';
 import { rawRequest } from '../../src/chaos/requests.ts';
-import { LINEARIZABLE_GET } from '../../src/common/reads.ts';
-import type { GetOperation, Reply, Request } from '../../src/common/wire/messages.ts';
+import type { GetOperation, Reply, Request } from '../../src/wire/protocol/messages.ts';
+import { LINEARIZABLE_GET } from '../../src/wire/protocol/reads.ts';
 import { Cluster, drawShape } from '../sim/cluster.ts';
 import type { SimNode } from '../sim/sim-node.ts';
 import { World } from '../sim/world.ts';

@@ -2,14 +2,14 @@
  * What the WAL's tests share: a simulated disk on a queue of virtual time, metas, and a WAL that collects
  * what it is told. Test support, not part of the store.
  */
-import type { DiskError } from '../../src/common/disk.ts';
+import type { DiskError } from '../../src/common/disk/disk.ts';
 import { createRandom } from '../../src/common/random.ts';
-import { SimDisk } from '../../src/common/sim-disk.ts';
 import { dumpWal } from '../../src/node/wal/dump.ts';
 import { segmentNumber } from '../../src/node/wal/segment.ts';
 import type { RecoveredReplica, ReplicaMeta, Wal, WalEntry } from '../../src/node/wal/types.ts';
 import { type OpenedWal, openWal } from '../../src/node/wal/wal.ts';
 import type { WriterOptions } from '../../src/node/wal/writer.ts';
+import { SimDisk } from '../../src/testing/sim-disk.ts';
 
 /** The salt of every machine's log. */
 export const SALT = Uint8Array.of(1, 2, 3, 4, 5, 6, 7, 8);

@@ -1,6 +1,6 @@
 /** What the tests of src/common/wire share: identities, echoing services, waiting for a condition with a deadline. */
 import type { RingkeepError } from '../../src/common/errors.ts';
-import { grpcConnector } from '../../src/common/wire/connections.ts';
+import { grpcConnector } from '../../src/wire/dial/connections.ts';
 import type {
   KeyValueHandler,
   Peer,
@@ -9,10 +9,11 @@ import type {
   Session,
   SessionConnection,
   SessionSink,
-} from '../../src/common/wire/contract.ts';
-import { makeHello } from '../../src/common/wire/handshake.ts';
-import type { Credit, Hello, Reply, Request, Welcome } from '../../src/common/wire/messages.ts';
-import { createServer, type StreamLimits, type WireServer } from '../../src/common/wire/server.ts';
+} from '../../src/wire/protocol/contract.ts';
+import { makeHello } from '../../src/wire/protocol/handshake.ts';
+import type { Credit, Hello, Reply, Request, Welcome } from '../../src/wire/protocol/messages.ts';
+import { createServer, type WireServer } from '../../src/wire/server/server.ts';
+import type { StreamLimits } from '../../src/wire/server/server-stream.ts';
 
 const EMPTY = new Uint8Array(0);
 

@@ -5,7 +5,7 @@
 import { readdir, readFile } from 'node:fs/promises';
 import { connect, type Socket } from 'node:net';
 import { RingkeepError } from '../../common/errors.ts';
-import { parseAddress } from '../../common/wire/address.ts';
+import { parseAddress } from '../../wire/dial/index.ts';
 import { type ActiveFault, ANYWHERE, type FaultDriver, pickNode } from '../fault.ts';
 import { type ClusterProcess, eventually } from '../process.ts';
 import { limitOf, setLimit } from '../resource-limits.ts';

@@ -6,10 +6,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '../../common/errors.ts';
 import type { PartitionRecord } from '../../common/topology.ts';
-import type { Move } from '../../common/wire/admin-messages.ts';
-import { grpcConnector } from '../../common/wire/connections.ts';
-import { makeHello } from '../../common/wire/handshake.ts';
-import { reconnecting } from '../../common/wire/reconnecting.ts';
+import { grpcConnector, reconnecting } from '../../wire/dial/index.ts';
+import { type Move, makeHello } from '../../wire/protocol/index.ts';
 import type { ProcessCluster } from '../cluster.ts';
 import { type ActiveFault, ANYWHERE, type FaultDriver, pickNode } from '../fault.ts';
 import { type ClusterProcess, eventually } from '../process.ts';

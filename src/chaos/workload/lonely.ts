@@ -3,7 +3,7 @@
  * recorded like any other read, so that the checker says whether it was wrong as well.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Reply } from '../../common/wire/messages.ts';
+import type { Reply } from '../../wire/protocol/index.ts';
 import { heldIn, OneNode } from './one-node.ts';
 import { registerKeys } from './registers.ts';
 import { nowUs, type Workbench } from './workbench.ts';

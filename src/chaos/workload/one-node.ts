@@ -6,12 +6,16 @@ import { randomBytes } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import { decodeValue } from '../../client/codec.ts';
 import { CLIENT_ID_BYTES } from '../../common/limits.ts';
-import { LINEARIZABLE_GET, QUORUM_GET } from '../../common/reads.ts';
 import { toJson } from '../../common/text.ts';
-import { grpcConnector } from '../../common/wire/connections.ts';
-import type { Session } from '../../common/wire/contract.ts';
-import { makeHello } from '../../common/wire/handshake.ts';
-import type { Reply, Request } from '../../common/wire/messages.ts';
+import { grpcConnector } from '../../wire/dial/index.ts';
+import {
+  LINEARIZABLE_GET,
+  makeHello,
+  QUORUM_GET,
+  type Reply,
+  type Request,
+  type Session,
+} from '../../wire/protocol/index.ts';
 import { rawRequest } from '../requests.ts';
 
 const TIME_MS = 2_000;

@@ -7,7 +7,7 @@ import { randomBytes } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { HistoryOutput } from '../../common/history.ts';
 import { CLIENT_ID_BYTES } from '../../common/limits.ts';
-import type { Receipt, Reply } from '../../common/wire/messages.ts';
+import type { Receipt, Reply } from '../../wire/protocol/index.ts';
 import { OneNode } from './one-node.ts';
 import { nowUs, VERIFY_MS, type Workbench, type Workload } from './workbench.ts';
 

@@ -1,8 +1,8 @@
 /** `import --dry-run`: the first records as they would be stored. It needs no cluster and writes no file. */
 import { CODEC_TAGS } from '../../client/codec.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { describe } from '../../common/failure.ts';
 import { CODEC_COUNTER, keyJson } from '../../common/text.ts';
+import { describe } from '../../wire/protocol/index.ts';
 import { type Row, shown } from '../export-row.ts';
 import { EXIT, note, print, printJson } from '../output.ts';
 import type { Input } from './input.ts';

@@ -4,10 +4,9 @@
  * line's: retrying is the client's, and what is left is for the next run.
  * INVARIANT: two writes of one key are never open at once, so the last record of a key wins.
  */
-import type { ErrorCode } from '../../common/errors.ts';
-import { RingkeepError } from '../../common/errors.ts';
-import { describe } from '../../common/failure.ts';
+import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import { TTL_MS_MAX } from '../../common/limits.ts';
+import { describe } from '../../wire/protocol/index.ts';
 import type { Row } from '../export-row.ts';
 import { type BadLine, type Done, DonePrefix } from './checkpoint.ts';
 import type { Line, Position } from './line-splitter.ts';

@@ -5,7 +5,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { RingkeepError } from '../../common/errors.ts';
-import { isErrorCode } from '../../common/failure.ts';
+import { isErrorCode } from '../../wire/protocol/index.ts';
 import type { RotatingFile } from './rotating-file.ts';
 
 /** The file that starts the command line. */

@@ -7,9 +7,9 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Ack } from '../../client/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { describe } from '../../common/failure.ts';
 import type { LogLevel } from '../../common/log.ts';
 import type { Topology } from '../../common/topology.ts';
+import { describe } from '../../wire/protocol/index.ts';
 import { statusAt } from '../common-options.ts';
 import { obstaclesIn } from '../status.ts';
 import type { ReadyLine } from './child.ts';

@@ -6,9 +6,9 @@
 import { type Command, Option } from 'commander';
 import type { Ack } from '../../client/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { describe } from '../../common/failure.ts';
 import { PARTITIONS_MAX, REPLICATION_FACTOR_MAX } from '../../common/limits.ts';
 import { LOG_LEVELS, type LogLevel } from '../../common/log.ts';
+import { describe } from '../../wire/protocol/index.ts';
 import { count, withJson } from '../common-options.ts';
 import { EXIT, surviveClosedOutput } from '../output.ts';
 import { newClusterAckOption } from '../service-commands.ts';

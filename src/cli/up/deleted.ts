@@ -5,8 +5,8 @@
  */
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
+import { LOCK_NAME, NodeDisk } from '../../common/disk/node-disk.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { LOCK_NAME, NodeDisk } from '../../common/node-disk.ts';
 import { quorumSize, type Topology } from '../../common/topology.ts';
 import { readTopology, TOPOLOGY_NAME } from '../../node/shell/topology-file.ts';
 

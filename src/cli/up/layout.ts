@@ -26,9 +26,14 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
+import {
+  type DirectoryLock,
+  LOCK_NAME,
+  lockDirectory,
+  makeDirectories,
+} from '../../common/disk/node-disk.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { PARTITIONS_DEFAULT, REPLICATION_FACTOR_DEFAULT } from '../../common/limits.ts';
-import { type DirectoryLock, LOCK_NAME, lockDirectory, makeDirectories } from '../../common/node-disk.ts';
 import { emptiedOf, emptiedText, isGone, lossOf, withoutShapeText } from './deleted.ts';
 import { commandFor, findCluster, LOG_FILE, LOGS_NAME, SHAPE_NAME } from './place.ts';
 import { ANY_ADDRESS } from './supervised.ts';

@@ -5,8 +5,8 @@
 import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { DiskError } from '../disk.ts';
-import { diskError, mapped } from '../node-disk.ts';
+import { DiskError } from '../disk/disk.ts';
+import { diskError, mapped } from '../disk/node-disk.ts';
 
 /** A file of the store is not what was written. */
 export class StoreDamage extends DiskError {

@@ -1,5 +1,5 @@
 /** What readers are told of stored values, and of reads that fail. */
-import type { DiskError } from '../../common/disk.ts';
+import type { DiskError } from '../../common/disk/disk.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { CODEC_COUNTER } from '../../common/text.ts';
 import type { StoredValue } from './layout.ts';

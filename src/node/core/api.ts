@@ -3,7 +3,7 @@
  * production implementation; the simulator drives the same class.
  */
 import type { Topology } from '../../common/topology.ts';
-import type { PeerMessage, Prepare, ReplicaReport, Request, Seal } from '../../common/wire/messages.ts';
+import type { PeerMessage, Prepare, ReplicaReport, Request, Seal } from '../../wire/protocol/index.ts';
 import type { Store } from '../store.ts';
 import type { RecoveredReplica, WalEntry } from '../wal/types.ts';
 import type { Effects } from './effects.ts';

@@ -2,7 +2,7 @@
  * From entries of the log to what those who watch are told: pure, the same at every leader, so that a watch goes on at the next one where it was.
  */
 import { NO_BYTES } from '../../common/bytes.ts';
-import type { Change } from '../../common/wire/messages.ts';
+import type { Change } from '../../wire/protocol/index.ts';
 import { shown } from './answers.ts';
 import { isWithin, type KeyRange } from './key-range.ts';
 import { splitUserKey } from './layout.ts';

@@ -6,7 +6,7 @@
  */
 import { assert } from '../../common/errors.ts';
 import type { Replica as ReplicaName } from '../../common/topology.ts';
-import type { CopyOrder, CopyOrderKind, CopyReply, Value } from '../../common/wire/messages.ts';
+import type { CopyOrder, CopyOrderKind, CopyReply, Value } from '../../wire/protocol/index.ts';
 import type { Leadership } from './leadership.ts';
 import { isDirect, targetOf } from './relay.ts';
 import type { Copy, SaltedKey } from './salted-key.ts';

@@ -7,7 +7,7 @@ import {
   SESSION_GET,
   saltedCounter,
 } from '../../../test/support/counter-bench.ts';
-import { LINEARIZABLE_GET, QUORUM_GET } from '../../common/reads.ts';
+import { LINEARIZABLE_GET, QUORUM_GET } from '../../wire/protocol/reads.ts';
 
 const MOST = 2n ** 63n - 1n;
 

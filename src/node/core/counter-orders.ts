@@ -3,7 +3,7 @@
  * answered, by whoever leads the partition by then. It decides nothing (home-counters.ts, counter-sums.ts).
  */
 import { narrow } from '../../common/text.ts';
-import type { CounterOrder, CounterOrderKind, CounterReply } from '../../common/wire/messages.ts';
+import type { CounterOrder, CounterOrderKind, CounterReply } from '../../wire/protocol/index.ts';
 import type { Leadership } from './leadership.ts';
 import { targetOf } from './relay.ts';
 import type { CounterSet } from './salt-sets.ts';

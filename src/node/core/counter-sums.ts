@@ -8,7 +8,7 @@
  */
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import { isInt64 } from '../../common/text.ts';
-import type { Value } from '../../common/wire/messages.ts';
+import type { Value } from '../../wire/protocol/index.ts';
 import { failedRead } from './answers.ts';
 import type { CounterOrders, Errand } from './counter-orders.ts';
 import { counterOf, countOf } from './execute.ts';

@@ -7,8 +7,8 @@ import {
   SESSION_GET,
   saltedCounter,
 } from '../../../test/support/counter-bench.ts';
-import { LINEARIZABLE_GET, QUORUM_GET } from '../../common/reads.ts';
-import type { GetOperation, Receipt, Request } from '../../common/wire/messages.ts';
+import type { GetOperation, Receipt, Request } from '../../wire/protocol/messages.ts';
+import { LINEARIZABLE_GET, QUORUM_GET } from '../../wire/protocol/reads.ts';
 
 describe('a salted counter', () => {
   it('is the sum of its parts, each of which counts', () => {

@@ -2,7 +2,7 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { CoreBench } from '../../../test/support/core-bench.ts';
 import type { AckDefaults, AckLevel } from '../../common/topology.ts';
-import type { Request } from '../../common/wire/messages.ts';
+import type { Request } from '../../wire/protocol/messages.ts';
 import { decodeEntry } from './entry.ts';
 import { TopologyCache } from './topology-cache.ts';
 

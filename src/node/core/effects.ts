@@ -5,9 +5,9 @@
  * the core's event methods, after the shell has set the time with `advance`.
  * INVARIANT: `store` is one ordered queue; an `openView` sees exactly the writes before it.
  */
-import type { DiskError } from '../../common/disk.ts';
+import type { DiskError } from '../../common/disk/disk.ts';
 import type { Topology } from '../../common/topology.ts';
-import type { PeerMessage, ReplicaReport, Reply, SealReply } from '../../common/wire/messages.ts';
+import type { PeerMessage, ReplicaReport, Reply, SealReply } from '../../wire/protocol/index.ts';
 import type { Page, PageRange, StoreView, StoreWrite } from '../store.ts';
 import type { WalAppend, WalEntry } from '../wal/types.ts';
 

@@ -5,7 +5,7 @@
  * promised one, and only when that promise is durable.
  */
 import { assert } from '../../common/errors.ts';
-import type { Append, AppendReply, Confirm } from '../../common/wire/messages.ts';
+import type { Append, AppendReply, Confirm } from '../../wire/protocol/index.ts';
 import { canWait, decodeEntry, type Entry, peekEntry, UnknownEntryError } from './entry.ts';
 import { entryOf, type LogItem } from './log.ts';
 import type { Replica } from './replica.ts';

@@ -9,7 +9,7 @@ import { toLatin1 } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { COPIES_HELD_BYTES_MAX, COPIES_HELD_MAX } from '../../common/limits.ts';
 import type { Replica as ReplicaName } from '../../common/topology.ts';
-import type { CopyOrder, Request, Value } from '../../common/wire/messages.ts';
+import type { CopyOrder, Request, Value } from '../../wire/protocol/index.ts';
 import type { RequestHandle } from './host.ts';
 import { userKey } from './layout.ts';
 import type { Leadership } from './leadership.ts';

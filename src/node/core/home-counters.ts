@@ -9,7 +9,7 @@ import { toLatin1 } from '../../common/bytes.ts';
 import { assert, type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import { SALT_PROTOCOL, SALTS_MAX } from '../../common/limits.ts';
 import { isInt64, narrow } from '../../common/text.ts';
-import type { CounterReply, SaltOperation, Salts } from '../../common/wire/messages.ts';
+import type { CounterReply, SaltOperation, Salts } from '../../wire/protocol/index.ts';
 import { CounterOrders } from './counter-orders.ts';
 import { CounterSums } from './counter-sums.ts';
 import type { Command, Entry } from './entry.ts';

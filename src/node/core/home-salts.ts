@@ -10,7 +10,7 @@ import { toLatin1 } from '../../common/bytes.ts';
 import { assert, type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import { SALT_PROTOCOL, SALTS_MAX } from '../../common/limits.ts';
 import type { Replica as ReplicaName } from '../../common/topology.ts';
-import type { CopyReply, Salts } from '../../common/wire/messages.ts';
+import type { CopyReply, Salts } from '../../wire/protocol/index.ts';
 import { CopyOrders } from './copy-orders.ts';
 import { type Command, type Entry, touchedKeys } from './entry.ts';
 import type { RequestHandle } from './host.ts';

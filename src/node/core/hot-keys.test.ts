@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { rawRequest } from '../../chaos/requests.ts';
-import { LINEARIZABLE_GET } from '../../common/reads.ts';
+import { LINEARIZABLE_GET } from '../../wire/protocol/reads.ts';
 import { HALF_LIFE_MS, HotKeys } from './hot-keys.ts';
 
 const PART = { id: 1, timeLeftMs: 1_000, keyspace: '', key: Buffer.from('k') };

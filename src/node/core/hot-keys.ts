@@ -8,7 +8,7 @@
 
 import { toLatin1 } from '../../common/bytes.ts';
 import { HOT_KEYS_MAX } from '../../common/limits.ts';
-import type { Request } from '../../common/wire/messages.ts';
+import type { Request } from '../../wire/protocol/index.ts';
 import { splitUserKey, userKey } from './layout.ts';
 import { TopKeys } from './top-keys.ts';
 

@@ -6,7 +6,7 @@
  * being read when its key was written is not kept.
  */
 import { NO_BYTES, toLatin1 } from '../../common/bytes.ts';
-import type { DiskError } from '../../common/disk.ts';
+import type { DiskError } from '../../common/disk/disk.ts';
 import { assert } from '../../common/errors.ts';
 import type { Need } from './execute.ts';
 import type { StoredValue } from './layout.ts';

@@ -8,7 +8,7 @@
 import { assert } from '../../common/errors.ts';
 import { QUORUM_LOST_MS } from '../../common/limits.ts';
 import { type PartitionRecord, quorumSize, type Replica as ReplicaName } from '../../common/topology.ts';
-import type { AppendReply, ConfirmReply, Prepare, SnapshotPull } from '../../common/wire/messages.ts';
+import type { AppendReply, ConfirmReply, Prepare, SnapshotPull } from '../../wire/protocol/index.ts';
 import { CopyCare } from './copy-care.ts';
 import type { Entry } from './entry.ts';
 import { Expiry } from './expiry.ts';

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { CoreBench } from '../../../test/support/core-bench.ts';
 import { MachineBench, put } from '../../../test/support/machine-bench.ts';
 import { SESSION_SEQUENCES_MAX, SESSIONS_MAX } from '../../common/limits.ts';
-import type { Failure } from '../../common/wire/messages.ts';
+import type { Failure } from '../../wire/protocol/messages.ts';
 
 function leading(): CoreBench {
   const bench = new CoreBench(['a']);

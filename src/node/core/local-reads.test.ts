@@ -1,7 +1,7 @@
 /** Session reads at a leader: what they wait for, and what is lost. */
 import { beforeEach, describe, expect, it } from 'vitest';
 import { CoreBench } from '../../../test/support/core-bench.ts';
-import type { GetOperation, SessionMark } from '../../common/wire/messages.ts';
+import type { GetOperation, SessionMark } from '../../wire/protocol/messages.ts';
 
 let bench: CoreBench;
 let sequence = 0;

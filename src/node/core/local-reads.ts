@@ -5,7 +5,7 @@
  * a write which was acknowledged at `leader` is lost, and that is an error.
  */
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
-import type { GetOperation, SessionMark } from '../../common/wire/messages.ts';
+import type { GetOperation, SessionMark } from '../../wire/protocol/index.ts';
 import type { Freshness } from './freshness.ts';
 import type { Host, RequestHandle } from './host.ts';
 import type { Replica } from './replica.ts';

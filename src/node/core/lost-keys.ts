@@ -6,7 +6,7 @@
  */
 import { asBuffer } from '../../common/bytes.ts';
 import type { KeyPlace, LostRange } from '../../common/damage.ts';
-import { DiskError } from '../../common/disk.ts';
+import { DiskError } from '../../common/disk/disk.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import type { RowRange } from '../store.ts';
 import type { LostKeys, ReplicaMeta } from '../wal/types.ts';

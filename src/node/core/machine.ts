@@ -6,7 +6,7 @@
  * It knows nothing of leaders and clients: results go to the `decided` hook.
  */
 import { NO_BYTES, toLatin1 } from '../../common/bytes.ts';
-import { DiskError } from '../../common/disk.ts';
+import { DiskError } from '../../common/disk/disk.ts';
 import { assert } from '../../common/errors.ts';
 import type { StoreView, StoreWrite } from '../store.ts';
 import type { StoreEffect } from './effects.ts';

@@ -5,20 +5,20 @@
  */
 import { toLatin1 } from '../../common/bytes.ts';
 import { assert, RingkeepError } from '../../common/errors.ts';
-import { toFailure } from '../../common/failure.ts';
 import { OVERLOADED_RETRY_AFTER_MS, STORE_READS_MAX } from '../../common/limits.ts';
 import { hexId } from '../../common/random.ts';
 import type { AckLevel, PartitionRecord, Replica as ReplicaName, Topology } from '../../common/topology.ts';
-import type {
-  PeerMessage,
-  Prepare,
-  Receipt,
-  ReplicaReport,
-  Reply,
-  Request,
-  Seal,
-  SealReply,
-} from '../../common/wire/messages.ts';
+import {
+  type PeerMessage,
+  type Prepare,
+  type Receipt,
+  type ReplicaReport,
+  type Reply,
+  type Request,
+  type Seal,
+  type SealReply,
+  toFailure,
+} from '../../wire/protocol/index.ts';
 import type { WalAppend } from '../wal/types.ts';
 import type { NodeCoreEvents, NodeCoreOptions, RestoreInput } from './api.ts';
 import { Checkpoints } from './checkpoints.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Request } from '../../common/wire/messages.ts';
+import type { Request } from '../../wire/protocol/messages.ts';
 import { encodeRecord, fingerprintOf, recordKey, repeat } from './once.ts';
 import type { WriteResult } from './result.ts';
 

@@ -7,7 +7,7 @@
 import { asBuffer } from '../../common/bytes.ts';
 import { hashTag } from '../../common/hash.ts';
 import { hashBytes } from '../../common/native-hash.ts';
-import type { Request } from '../../common/wire/messages.ts';
+import type { Request } from '../../wire/protocol/index.ts';
 import { FINGERPRINT_BYTES } from './entry.ts';
 import { RECORD_MARK, userKey } from './layout.ts';
 import { decodeResult, encodeResult, type WriteResult } from './result.ts';

@@ -13,7 +13,7 @@
 import { RingkeepError } from '../../common/errors.ts';
 import { PROBE_BYTES_MAX, PROBE_KEYS_MAX } from '../../common/limits.ts';
 import { quorumSize } from '../../common/topology.ts';
-import type { Probe, ProbeReply } from '../../common/wire/messages.ts';
+import type { Probe, ProbeReply } from '../../wire/protocol/index.ts';
 import type { Host, RequestHandle } from './host.ts';
 import type { PendingKeys } from './pending-keys.ts';
 import type { Replica } from './replica.ts';

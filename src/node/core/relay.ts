@@ -5,7 +5,7 @@
  */
 import { parseReplicaId } from '../../common/replica-id.ts';
 import type { PartitionRecord, Replica as ReplicaName } from '../../common/topology.ts';
-import type { PeerMessage } from '../../common/wire/messages.ts';
+import type { PeerMessage } from '../../wire/protocol/index.ts';
 
 /** Of tries to reach a leader, from the third on every second one goes by another voter. */
 const DIRECT_TRIES = 2;

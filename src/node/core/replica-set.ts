@@ -5,10 +5,10 @@
  */
 
 import { NO_BYTES } from '../../common/bytes.ts';
-import { DiskError } from '../../common/disk.ts';
+import { DiskError } from '../../common/disk/disk.ts';
 import { mayCreateReplica, parseReplicaId } from '../../common/replica-id.ts';
 import type { PartitionRecord } from '../../common/topology.ts';
-import type { ReplicaReport } from '../../common/wire/messages.ts';
+import type { ReplicaReport } from '../../wire/protocol/index.ts';
 import type { RecoveredReplica, ReplicaMeta } from '../wal/types.ts';
 import type { RestoreInput } from './api.ts';
 import { decodeEntry, UnknownEntryError } from './entry.ts';

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { CoreBench } from '../../../test/support/core-bench.ts';
 import { SESSIONS_MAX } from '../../common/limits.ts';
 import { makeReplicaId } from '../../common/replica-id.ts';
-import type { GetOperation } from '../../common/wire/messages.ts';
+import type { GetOperation } from '../../wire/protocol/messages.ts';
 import { storeKey, TABLE_VALUES, userKey } from './layout.ts';
 
 const MIB = 1024 * 1024;

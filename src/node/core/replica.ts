@@ -5,10 +5,10 @@
  * INVARIANT: the promise never decreases and is durable before anything that relies on it leaves; no acknowledgement or
  * confirmation for a lower epoch leaves after it; a damaged replica answers nothing.
  */
-import type { DiskError } from '../../common/disk.ts';
+import type { DiskError } from '../../common/disk/disk.ts';
 import { assert } from '../../common/errors.ts';
 import type { PartitionRecord, Replica as ReplicaName } from '../../common/topology.ts';
-import type { PeerMessage, ReplicaReport, Seal, SealReply } from '../../common/wire/messages.ts';
+import type { PeerMessage, ReplicaReport, Seal, SealReply } from '../../wire/protocol/index.ts';
 import type { ReplicaMeta } from '../wal/types.ts';
 import { type Entry, encodeEntry, UnknownEntryError } from './entry.ts';
 import { Follower } from './follower.ts';

@@ -1,5 +1,5 @@
 /** What a node tells the controller of a replica, and when two such reports differ in something that matters at once. */
-import type { ReplicaReport } from '../../common/wire/messages.ts';
+import type { ReplicaReport } from '../../wire/protocol/index.ts';
 import type { Replica } from './replica.ts';
 
 function stateOf({ meta, leadership, isLearner }: Replica): ReplicaReport['state'] {

@@ -6,7 +6,7 @@ import {
   BATCH_OPERATIONS_MAX,
   IDEMPOTENCY_KEY_BYTES_MAX,
 } from '../../common/limits.ts';
-import type { BatchItem, Request } from '../../common/wire/messages.ts';
+import type { BatchItem, Request } from '../../wire/protocol/messages.ts';
 import { checkRequest, requestBytes } from './requests.ts';
 
 const VALUE_MAX = 1024 * 1024;

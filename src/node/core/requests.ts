@@ -3,11 +3,9 @@
  * lead. Nothing is applied before every check has passed, so a refusal here is always `not_applied`.
  */
 
-import { batchBytes, dependsOnValue } from '../../common/batch-items.ts';
 import { asBuffer, NO_BYTES, toLatin1 } from '../../common/bytes.ts';
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import { hashTag, partitionOf } from '../../common/hash.ts';
-import { heldBytes } from '../../common/held-bytes.ts';
 import {
   BATCH_BYTES_MAX,
   BATCH_DEPENDING_MAX,
@@ -25,7 +23,16 @@ import {
 } from '../../common/limits.ts';
 import { CODEC_COUNTER, isInt64, parseCounter } from '../../common/text.ts';
 import type { AckLevel, PartitionRecord } from '../../common/topology.ts';
-import type { AckName, BatchItem, Condition, Request, SessionMark } from '../../common/wire/messages.ts';
+import {
+  type AckName,
+  type BatchItem,
+  batchBytes,
+  type Condition,
+  dependsOnValue,
+  heldBytes,
+  type Request,
+  type SessionMark,
+} from '../../wire/protocol/index.ts';
 import {
   type Ack,
   type Command,

@@ -1,9 +1,9 @@
 /** Which keys a node salts and unsalts by itself, and how long it makes sure first. */
 import { describe, expect, it } from 'vitest';
 import { partitionOf } from '../../common/hash.ts';
-import { LINEARIZABLE_GET } from '../../common/reads.ts';
 import type { PartitionRecord } from '../../common/topology.ts';
-import type { ReadLevelName, Request } from '../../common/wire/messages.ts';
+import type { ReadLevelName, Request } from '../../wire/protocol/messages.ts';
+import { LINEARIZABLE_GET } from '../../wire/protocol/reads.ts';
 import { HotKeys } from './hot-keys.ts';
 import { userKey } from './layout.ts';
 import type { Leadership } from './leadership.ts';

@@ -1,6 +1,6 @@
 /** One salted key as the leader of its home sees it: what is known of its copies, and what they are to become. */
 import type { Replica as ReplicaName } from '../../common/topology.ts';
-import type { CopyOrderKind } from '../../common/wire/messages.ts';
+import type { CopyOrderKind } from '../../wire/protocol/index.ts';
 import type { RequestHandle } from './host.ts';
 import { splitUserKey } from './layout.ts';
 import type { SaltSet } from './salt-sets.ts';

@@ -3,8 +3,8 @@ import { describe, expect, it } from 'vitest';
 import { type BenchNode, CoreBench } from '../../../test/support/core-bench.ts';
 import { partitionOf } from '../../common/hash.ts';
 import { createRandom } from '../../common/random.ts';
-import { LINEARIZABLE_GET } from '../../common/reads.ts';
-import type { Reply, Request } from '../../common/wire/messages.ts';
+import type { Reply, Request } from '../../wire/protocol/messages.ts';
+import { LINEARIZABLE_GET } from '../../wire/protocol/reads.ts';
 import { userKey } from './layout.ts';
 
 /** A key of partition 0, of two partitions and of three, and another one. */

@@ -4,7 +4,7 @@ import { CoreBench } from '../../../test/support/core-bench.ts';
 import { toLatin1 } from '../../common/bytes.ts';
 import { READ_VIEW_IDLE_MS, READ_VIEWS_MAX } from '../../common/limits.ts';
 import { createRandom } from '../../common/random.ts';
-import type { Reply, ScanOperation } from '../../common/wire/messages.ts';
+import type { Reply, ScanOperation } from '../../wire/protocol/messages.ts';
 
 const PAGE: ScanOperation = {
   partition: 0,

@@ -4,10 +4,10 @@
  * level where no other is there; a read view cannot do that, and is not opened where there are some.
  */
 import { NO_BYTES, toLatin1 } from '../../common/bytes.ts';
-import type { DiskError } from '../../common/disk.ts';
+import type { DiskError } from '../../common/disk/disk.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { SCAN_BYTES_MAX, SCAN_ROWS_MAX } from '../../common/limits.ts';
-import type { Request, Row, Rows, ScanOperation } from '../../common/wire/messages.ts';
+import type { Request, Row, Rows, ScanOperation } from '../../wire/protocol/index.ts';
 import type { Page } from '../store.ts';
 import { damagedRead, failedRead, shown } from './answers.ts';
 import type { Host, RequestHandle } from './host.ts';

@@ -11,8 +11,7 @@ import {
   SCRUB_RUNS_MAX,
   TICK_MS,
 } from '../../common/limits.ts';
-import { blankScrub } from '../../common/scrub.ts';
-import type { PartitionScrub } from '../../common/wire/admin-messages.ts';
+import { blankScrub, type PartitionScrub } from '../../wire/protocol/index.ts';
 import type { Replica } from './replica.ts';
 
 /** Part of a second whose bytes may be read at once after a pause. */

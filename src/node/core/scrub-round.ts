@@ -6,10 +6,8 @@
  * INVARIANT: one round at a time; who asks meanwhile is told of that one.
  */
 import { SCRUB_PROTOCOL, SCRUB_SILENT_MS } from '../../common/limits.ts';
-import { blankScrub } from '../../common/scrub.ts';
 import type { Replica as ReplicaName } from '../../common/topology.ts';
-import type { PartitionScrub, ScrubState } from '../../common/wire/admin-messages.ts';
-import type { Scrub } from '../../common/wire/messages.ts';
+import { blankScrub, type PartitionScrub, type Scrub, type ScrubState } from '../../wire/protocol/index.ts';
 import type { Leadership } from './leadership.ts';
 
 /** A voter that sends nothing at all for so long does not scrub either. */

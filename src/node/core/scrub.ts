@@ -6,10 +6,10 @@
  * INVARIANT: a replica that meets a damaged row is damaged, whatever the others say; its leader is told before.
  */
 import { NO_BYTES } from '../../common/bytes.ts';
-import type { DiskError } from '../../common/disk.ts';
+import type { DiskError } from '../../common/disk/disk.ts';
 import { SCRUB_NEWS_MS } from '../../common/limits.ts';
 import { hashBytes } from '../../common/native-hash.ts';
-import type { Scrub } from '../../common/wire/messages.ts';
+import type { Scrub } from '../../wire/protocol/index.ts';
 import type { StoreRow, StoreView } from '../store.ts';
 import {
   DamagedRowError,

@@ -5,7 +5,7 @@
  */
 import { NO_BYTES, toLatin1 } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import type { Value } from '../../common/wire/messages.ts';
+import type { Value } from '../../wire/protocol/index.ts';
 import { failedRead, shown } from './answers.ts';
 import type { RequestHandle } from './host.ts';
 import type { StoredValue } from './layout.ts';

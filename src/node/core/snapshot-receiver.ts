@@ -5,7 +5,7 @@
  * INVARIANT: until the switch the old state is untouched and goes on answering; a damaged chunk is never installed.
  */
 import { bytesEqual, NO_BYTES } from '../../common/bytes.ts';
-import type { SnapshotChunk, SnapshotOffer } from '../../common/wire/messages.ts';
+import type { SnapshotChunk, SnapshotOffer } from '../../wire/protocol/index.ts';
 import type { StoreWrite } from '../store.ts';
 import { isMove } from './copy-budget.ts';
 import { EpochStarts } from './epoch-starts.ts';

@@ -4,7 +4,7 @@
  */
 import { crc32c } from '../../common/crc32c.ts';
 import type { Replica as ReplicaName } from '../../common/topology.ts';
-import type { SnapshotChunk, SnapshotPull } from '../../common/wire/messages.ts';
+import type { SnapshotChunk, SnapshotPull } from '../../wire/protocol/index.ts';
 import type { StoreRow, StoreView } from '../store.ts';
 import { isMove } from './copy-budget.ts';
 import {

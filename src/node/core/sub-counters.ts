@@ -6,7 +6,7 @@
 import { SALT_PROTOCOL } from '../../common/limits.ts';
 import { narrow } from '../../common/text.ts';
 import type { Replica as ReplicaName } from '../../common/topology.ts';
-import type { CounterOrder } from '../../common/wire/messages.ts';
+import type { CounterOrder } from '../../wire/protocol/index.ts';
 import type { Command, Entry } from './entry.ts';
 import { countOf } from './execute.ts';
 import type { StoredValue } from './layout.ts';

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { CoreBench } from '../../../test/support/core-bench.ts';
 import { toLatin1 } from '../../common/bytes.ts';
-import type { Reply, WatchOperation } from '../../common/wire/messages.ts';
+import type { Reply, WatchOperation } from '../../wire/protocol/messages.ts';
 
 const ALL: WatchOperation = {
   partition: 0,

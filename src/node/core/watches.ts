@@ -6,10 +6,10 @@
  * INVARIANT: an answer ends further on than its question began, unless the log ends there.
  * INVARIANT: those who wait are bounded over the node, and those who read the WAL (watch-load.ts); more are answered early, or wait for their turn.
  */
-import { DiskError } from '../../common/disk.ts';
+import { DiskError } from '../../common/disk/disk.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { SCAN_BYTES_MAX, WATCH_WAIT_MS_MAX } from '../../common/limits.ts';
-import type { Change, Request } from '../../common/wire/messages.ts';
+import type { Change, Request } from '../../wire/protocol/index.ts';
 import type { StoreRow, StoreView } from '../store.ts';
 import type { WalEntry } from '../wal/types.ts';
 import { damagedRead, failedRead } from './answers.ts';

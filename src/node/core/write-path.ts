@@ -15,7 +15,7 @@ import {
   SESSIONS_MAX,
 } from '../../common/limits.ts';
 import { narrow } from '../../common/text.ts';
-import type { ReceiptItem } from '../../common/wire/messages.ts';
+import type { ReceiptItem } from '../../wire/protocol/index.ts';
 import type { Ack, Command, Entry, RequestId } from './entry.ts';
 import { isBlind } from './execute.ts';
 import type { RequestHandle } from './host.ts';

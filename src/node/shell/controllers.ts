@@ -8,15 +8,18 @@
 import { RingkeepError } from '../../common/errors.ts';
 import { HEARTBEAT_MS } from '../../common/limits.ts';
 import type { Log } from '../../common/log.ts';
-import type { Attachment, Connector, NodePart, Opening } from '../../common/wire/contract.ts';
+import { type Reconnecting, reconnecting } from '../../wire/dial/index.ts';
 import type {
   AddressCheck,
+  Attachment,
+  Connector,
   ControllerMessage,
   Heartbeat,
   Hello,
+  NodePart,
+  Opening,
   Welcome,
-} from '../../common/wire/messages.ts';
-import { type Reconnecting, reconnecting } from '../../common/wire/reconnecting.ts';
+} from '../../wire/protocol/index.ts';
 import { FollowedStore } from './followed-store.ts';
 
 export interface ControllerEvents {

@@ -8,15 +8,16 @@
 import { RingkeepError } from '../../common/errors.ts';
 import type { Log } from '../../common/log.ts';
 import type { NodeRecord } from '../../common/topology.ts';
+import { type Reconnecting, reconnecting } from '../../wire/dial/index.ts';
 import type {
   Connector,
+  Hello,
   Peer,
+  PeerMessage,
   PeerPush,
   ReplicationHandler,
   Subscription,
-} from '../../common/wire/contract.ts';
-import type { Hello, PeerMessage } from '../../common/wire/messages.ts';
-import { type Reconnecting, reconnecting } from '../../common/wire/reconnecting.ts';
+} from '../../wire/protocol/index.ts';
 
 interface Inbound {
   readonly address: string;

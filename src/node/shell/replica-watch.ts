@@ -2,8 +2,8 @@
  * Figures of a node's replicas, for whoever places them and shows how far moves are: how large they are, about; how much of those has
  * come that are being copied; how many requests a second those take that lead. Looked at now and then, one replica after the other.
  */
-import { DiskError } from '../../common/disk.ts';
-import type { ReplicaFigures } from '../../common/wire/messages.ts';
+import { DiskError } from '../../common/disk/disk.ts';
+import type { ReplicaFigures } from '../../wire/protocol/index.ts';
 import { storeRange } from '../core/layout.ts';
 import type { Leadership } from '../core/leadership.ts';
 import type { Replica } from '../core/replica.ts';

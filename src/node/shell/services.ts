@@ -5,19 +5,22 @@
 import { NO_BYTES } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { partitionOf } from '../../common/hash.ts';
-import { hotLimit } from '../../common/hot.ts';
-import { withRepair } from '../../common/scrub.ts';
 import type { Topology } from '../../common/topology.ts';
-import type { HotReply, NodeStatus, SaltedKey, ScrubReply } from '../../common/wire/admin-messages.ts';
-import type {
-  AdminHandler,
-  KeyValueHandler,
-  ScrubOrder,
-  SessionConnection,
-  TopologyHandler,
-  TopologyPush,
-} from '../../common/wire/contract.ts';
-import type { Reply } from '../../common/wire/messages.ts';
+import {
+  type AdminHandler,
+  type HotReply,
+  hotLimit,
+  type KeyValueHandler,
+  type NodeStatus,
+  type Reply,
+  type SaltedKey,
+  type ScrubOrder,
+  type ScrubReply,
+  type SessionConnection,
+  type TopologyHandler,
+  type TopologyPush,
+  withRepair,
+} from '../../wire/protocol/index.ts';
 import type { Store } from '../store.ts';
 import type { Engine } from './engine.ts';
 import { hashPartition } from './partition-hash.ts';

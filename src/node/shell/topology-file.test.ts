@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterEach, expect, it } from 'vitest';
-import { NodeDisk } from '../../common/node-disk.ts';
+import { NodeDisk } from '../../common/disk/node-disk.ts';
 import type { Topology } from '../../common/topology.ts';
 import { readTopology, TopologyFile } from './topology-file.ts';
 

@@ -8,7 +8,7 @@
 import { Packr } from 'msgpackr';
 import { asBuffer, NO_BYTES } from '../../common/bytes.ts';
 import { crc32c } from '../../common/crc32c.ts';
-import { type Disk, DiskError } from '../../common/disk.ts';
+import { type Disk, DiskError } from '../../common/disk/disk.ts';
 import type { Topology } from '../../common/topology.ts';
 import { readIfThere } from '../wal/recovery.ts';
 

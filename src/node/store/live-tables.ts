@@ -5,7 +5,7 @@
  * INVARIANT: the tables that CHECKED names keep their bytes, by a second name, until it names others.
  */
 import { crc32c } from '../../common/crc32c.ts';
-import { DiskError } from '../../common/disk.ts';
+import { DiskError } from '../../common/disk/disk.ts';
 import { type OpenFile, StoreDamage, type StoreFiles } from '../../common/tables/files.ts';
 import {
   CHECKED_NAME,

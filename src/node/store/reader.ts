@@ -5,7 +5,7 @@
  * INVARIANT: after damage was met, nothing that LevelDB writes is taken over any more; what is read is still right.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import { DiskError } from '../../common/disk.ts';
+import { DiskError } from '../../common/disk/disk.ts';
 import { StoreDamage, type StoreFiles } from '../../common/tables/files.ts';
 import { hashOfKey } from '../../common/tables/filter.ts';
 import { closedError } from '../range-removal.ts';

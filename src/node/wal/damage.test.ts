@@ -5,7 +5,7 @@
  */
 import { describe, expect, test } from 'vitest';
 import { Clock, Machine, meta, payload, seeded } from '../../../test/support/wal-machine.ts';
-import { SimDisk } from '../../common/sim-disk.ts';
+import { SimDisk } from '../../testing/sim-disk.ts';
 import { dumpWal } from './dump.ts';
 import { decodeManifest } from './manifest.ts';
 import {

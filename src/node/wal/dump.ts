@@ -3,7 +3,7 @@
  * bytes that is none, with place and reason. Read-only, and it goes on behind damage. Decides nothing: what
  * damage means for a partition is `replay.ts`.
  */
-import type { Disk } from '../../common/disk.ts';
+import type { Disk } from '../../common/disk/disk.ts';
 import { copiedPayload, decodeMark, decodeMeta, isWellFormed, type MarkLine } from './payloads.ts';
 import {
   FLAG_COPY,

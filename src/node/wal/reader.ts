@@ -6,7 +6,7 @@
  * again.
  * INVARIANT: no byte is returned that did not pass both checksums and is not the entry that was asked for.
  */
-import { DiskError } from '../../common/disk.ts';
+import { DiskError } from '../../common/disk/disk.ts';
 import { copiedPayload } from './payloads.ts';
 import {
   byteView,

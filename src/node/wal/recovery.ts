@@ -8,7 +8,7 @@
  * INVARIANT: damage that is found is durable (META with `damaged`) before the bytes that showed it may go.
  */
 import { dirname } from 'node:path';
-import { type Disk, DiskError } from '../../common/disk.ts';
+import { type Disk, DiskError } from '../../common/disk/disk.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import {
   decodeManifest,

@@ -7,7 +7,7 @@
  * groups.
  * INVARIANT: behind the last group a file holds what a torn group left, and blanks.
  */
-import { type Disk, DiskError, type DiskFile } from '../../common/disk.ts';
+import { type Disk, DiskError, type DiskFile } from '../../common/disk/disk.ts';
 import { assert } from '../../common/errors.ts';
 import { encodeManifest, MANIFEST_NAME } from './manifest.ts';
 import { segmentSeed } from './record.ts';

@@ -6,7 +6,7 @@
  * INVARIANT: groups of entries alone never eat the space that a removed reserve has freed (`roomFor`).
  */
 import { randomBytes } from 'node:crypto';
-import type { Disk, DiskError } from '../../common/disk.ts';
+import type { Disk, DiskError } from '../../common/disk/disk.ts';
 import { RESERVE_NAME } from './recovery.ts';
 import { diskError } from './segment-files.ts';
 

@@ -3,7 +3,7 @@
  * It interprets only what recovery needs: ENTRY and TRUNCATE move a partition's last index, META replaces a replica's
  * durable state, DROP forgets it. Payloads are opaque, save that META carries `baseIndex`.
  */
-import type { DiskError } from '../../common/disk.ts';
+import type { DiskError } from '../../common/disk/disk.ts';
 import type { Replica } from '../../common/topology.ts';
 
 /** User keys with `from <= key < to`, in hexadecimal digits (`core/lost-keys.ts`). */

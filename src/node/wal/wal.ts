@@ -4,7 +4,7 @@
  * `segment-files`, `space`, `reader`, `copies`, `writer` (running), `wal-index` (both), `dump` (for people).
  */
 import { randomBytes } from 'node:crypto';
-import { type Disk, DiskError } from '../../common/disk.ts';
+import { type Disk, DiskError } from '../../common/disk/disk.ts';
 import {
   WAL_AHEAD_BYTES,
   WAL_COPY_BYTES,

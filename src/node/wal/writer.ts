@@ -5,7 +5,7 @@
  * INVARIANT: nothing is retried after a failed fsync; a group that met a full disk is written again at the same place, byte
  * for byte (more may follow it).
  */
-import { type Disk, DiskError } from '../../common/disk.ts';
+import { type Disk, DiskError } from '../../common/disk/disk.ts';
 import { assert } from '../../common/errors.ts';
 import { copyHeld, firstNeeded } from './copies.ts';
 import { Group, SlabPool } from './group.ts';

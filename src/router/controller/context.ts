@@ -5,7 +5,7 @@
  */
 import type { Random } from '../../common/random.ts';
 import type { Leader, Membership, MoveSettings, PartitionRecord, Replica } from '../../common/topology.ts';
-import type { AckName, Prepare, Seal, SealReply } from '../../common/wire/messages.ts';
+import type { AckName, Prepare, Seal, SealReply } from '../../wire/protocol/index.ts';
 import type { StuckVoter, VoterMove } from '../placement.ts';
 import type { NodeRegistry } from './nodes.ts';
 import { checkTransition } from './record-rules.ts';

@@ -8,7 +8,7 @@
 import { assert } from '../../common/errors.ts';
 import type { Random } from '../../common/random.ts';
 import type { AckDefaults, NodeRecord, PartitionRecord, Topology } from '../../common/topology.ts';
-import type { AckName, Heartbeat, ReplicaReport, SealReply } from '../../common/wire/messages.ts';
+import type { AckName, Heartbeat, ReplicaReport, SealReply } from '../../wire/protocol/index.ts';
 import { acksOf, stepAcks, wishAck } from './acks.ts';
 import { adopt, hearNode, refuseRun, writeNodes } from './adoption.ts';
 import { balance } from './balance.ts';

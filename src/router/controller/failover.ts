@@ -8,7 +8,7 @@
  * Source: DESIGN.md section 5; the state diagram is in this folder's DESIGN.md.
  */
 import { type PartitionRecord, quorumSize, type Replica } from '../../common/topology.ts';
-import type { ReplicaReport, SealReply } from '../../common/wire/messages.ts';
+import type { ReplicaReport, SealReply } from '../../wire/protocol/index.ts';
 import {
   backoff,
   type Context,

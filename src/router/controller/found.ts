@@ -8,7 +8,7 @@
  * The argument is in this folder's DESIGN.md ("Rebuild").
  */
 import { type PartitionRecord, quorumSize, type Replica } from '../../common/topology.ts';
-import type { ReplicaReport } from '../../common/wire/messages.ts';
+import type { ReplicaReport } from '../../wire/protocol/index.ts';
 import type { Context, PartitionState } from './context.ts';
 import { neverLed, sealedReplicas } from './record-rules.ts';
 

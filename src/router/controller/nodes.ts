@@ -8,7 +8,7 @@ import { LOG_END_LOST } from '../../common/damage.ts';
 import type { Random } from '../../common/random.ts';
 import { makeReplicaId, mayCreateReplica } from '../../common/replica-id.ts';
 import type { Leader, NodeRecord, Replica, Topology } from '../../common/topology.ts';
-import type { Heartbeat, Register, ReplicaReport } from '../../common/wire/messages.ts';
+import type { Heartbeat, Register, ReplicaReport } from '../../wire/protocol/index.ts';
 import { type DetectorOptions, FailureDetector, type Verdict } from '../failure-detector.ts';
 import type { NodeAttachment } from './types.ts';
 

@@ -5,7 +5,7 @@
  * INVARIANT: the rebuilt record's voters count as led, so neither set of its pair can be given up unheard.
  */
 import { type PartitionRecord, quorumSize, type Replica } from '../../common/topology.ts';
-import type { ReplicaReport } from '../../common/wire/messages.ts';
+import type { ReplicaReport } from '../../wire/protocol/index.ts';
 import { type Context, emit, type PartitionState } from './context.ts';
 import { isHeldByQuorum } from './failover.ts';
 import { checkRebuilt, REVISION_JUMP, sameSet } from './record-rules.ts';

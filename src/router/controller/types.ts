@@ -10,7 +10,7 @@ import type {
   PartitionRecord,
   Topology,
 } from '../../common/topology.ts';
-import type { Prepare, Register, ReplicaReport, Seal } from '../../common/wire/messages.ts';
+import type { Prepare, Register, ReplicaReport, Seal } from '../../wire/protocol/index.ts';
 import type { DetectorOptions } from '../failure-detector.ts';
 import type { VoterMove } from '../placement.ts';
 

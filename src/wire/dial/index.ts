@@ -1,0 +1,8 @@
+/** The end of a connection that dials: addresses, channels, streams and unary calls. */
+export * from './address.ts';
+export { advertisedLoopback, checkOwnAddresses } from './advertised.ts';
+export { FAILURE_TRAILER } from './channel.ts';
+export { grpcConnector } from './connections.ts';
+export { assertListenAllowed, serverCredentials } from './credentials.ts';
+export { Outbox } from './outbox.ts';
+export { type ConnectionSignals, type Reconnecting, reconnecting } from './reconnecting.ts';

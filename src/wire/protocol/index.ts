@@ -1,0 +1,16 @@
+/** What processes say to each other: the messages, their versions and sizes, and the contract of a connection. Pure. */
+export * from './admin-messages.ts';
+export * from './batch-items.ts';
+export * from './contract.ts';
+export * from './failure.ts';
+export * from './handshake.ts';
+export * from './held-bytes.ts';
+export * from './hot.ts';
+export * from './messages.ts';
+export * from './peer-messages.ts';
+export * from './read-view-id.ts';
+export * from './reads.ts';
+export * from './salt-hints.ts';
+export * from './scrub.ts';
+export * from './sizes.ts';
+export * from './versions.ts';

@@ -1,0 +1,3 @@
+/** The end of a connection that listens: the gRPC server with its bounds, and the HTTP port of metrics and health. */
+export { createHttpServer, type Health, type HttpServer } from './http.ts';
+export { createServer, type ServerStats, type WireServer } from './server.ts';

@@ -1,0 +1,85 @@
+/**
+ * gRPC's own services, health and reflection. Their libraries take longer to load than all the rest of a server takes to start, and
+ * most servers are never asked: each is loaded by its first call.
+ */
+import { createRequire } from 'node:module';
+import { fileURLToPath } from 'node:url';
+import type { MethodDefinition, Server, UntypedHandleCall } from '@grpc/grpc-js';
+import type { PackageDefinition } from '@grpc/proto-loader';
+import type { HealthImplementation } from 'grpc-health-check';
+import { DECODED_AS } from '../codecs/index.ts';
+
+const load = createRequire(import.meta.url);
+
+/** Absolute path of the schema file; sources, dist and the package's build are equally deep. */
+export const PROTO_PATH = fileURLToPath(new URL('../../../proto/ringkeep.proto', import.meta.url));
+
+/** Reads everything in the schema file by full name, with the descriptors that reflection publishes. */
+export function packageDefinition(): PackageDefinition {
+  const library: typeof import('@grpc/proto-loader') = load('@grpc/proto-loader');
+  return library.loadSync(PROTO_PATH, DECODED_AS);
+}
+
+const HEALTH = {
+  '/grpc.health.v1.Health/Check': 'unary',
+  '/grpc.health.v1.Health/List': 'unary',
+  '/grpc.health.v1.Health/Watch': 'serverStream',
+};
+const REFLECTION = {
+  '/grpc.reflection.v1.ServerReflection/ServerReflectionInfo': 'bidi',
+  '/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo': 'bidi',
+};
+
+type Add = (server: Pick<Server, 'addService'>) => void;
+type Method = MethodDefinition<unknown, unknown> & { readonly handle: UntypedHandleCall };
+
+function methodsOf(add: Add): Map<string, Method> {
+  const methods = new Map<string, Method>();
+  add({
+    addService: (service, handlers) => {
+      for (const [name, method] of Object.entries(service))
+        methods.set(method.path, { ...method, handle: handlers[name] ?? handlers[method.originalName!]! });
+    },
+  });
+  return methods;
+}
+
+function addLazily(server: Server, types: Record<string, string>, add: Add): void {
+  let methods: Map<string, Method> | undefined;
+  for (const [path, type] of Object.entries(types)) {
+    const method = (): Method => {
+      methods ??= methodsOf(add);
+      return methods.get(path)!;
+    };
+    server.register(
+      path,
+      (...call: unknown[]) => Reflect.apply(method().handle, undefined, call),
+      (response) => method().responseSerialize(response),
+      (bytes) => method().requestDeserialize(bytes),
+      type,
+    );
+  }
+}
+
+export class StandardServices {
+  #health: HealthImplementation | undefined;
+  #status: 'SERVING' | 'NOT_SERVING' = 'NOT_SERVING';
+
+  constructor(server: Server) {
+    addLazily(server, HEALTH, (target) => {
+      const library: typeof import('grpc-health-check') = load('grpc-health-check');
+      this.#health = new library.HealthImplementation({ '': this.#status });
+      this.#health.addToServer(target);
+    });
+    addLazily(server, REFLECTION, (target) => {
+      const library: typeof import('@grpc/reflection') = load('@grpc/reflection');
+      new library.ReflectionService(packageDefinition()).addToServer(target);
+    });
+  }
+
+  /** What the health service answers; not serving at first. */
+  setServing(serving: boolean): void {
+    this.#status = serving ? 'SERVING' : 'NOT_SERVING';
+    this.#health?.setStatus('', this.#status);
+  }
+}
