@@ -70,34 +70,34 @@ function guard(program: string, args: readonly string[], output: 'pipe' | 'ignor
 
 /** Watches over the processes of one directory: ends them. */
 export class Guardian {
-  private readonly child: ChildProcess;
+  readonly #child: ChildProcess;
 
   constructor(directory: string, keep: boolean) {
-    this.child = guard(ENDS_PROCESSES, [directory, keep ? 'keep' : 'remove'], 'ignore');
+    this.#child = guard(ENDS_PROCESSES, [directory, keep ? 'keep' : 'remove'], 'ignore');
   }
 
   /** One more process. */
   watch(pid: number): void {
-    this.child.stdin!.write(`${pid}\n`);
+    this.#child.stdin!.write(`${pid}\n`);
   }
 
   /** Everything was ended in good order. */
   release(): void {
-    this.child.stdin!.end('done\n');
+    this.#child.stdin!.end('done\n');
   }
 }
 
 /** Watches over processes of somebody else's that a run stops: continues them. */
 export class PauseGuard {
-  private readonly child: ChildProcess;
-  private heard = '';
-  private times = 0;
+  readonly #child: ChildProcess;
+  #heard = '';
+  #times = 0;
 
   constructor() {
-    this.child = guard(CONTINUES_PROCESSES, [], 'pipe');
-    this.child.on('error', () => {});
-    this.child.stdout!.on('data', (chunk: Buffer) => {
-      this.heard += chunk.toString();
+    this.#child = guard(CONTINUES_PROCESSES, [], 'pipe');
+    this.#child.on('error', () => {});
+    this.#child.stdout!.on('data', (chunk: Buffer) => {
+      this.#heard += chunk.toString();
     });
   }
 
@@ -107,12 +107,12 @@ export class PauseGuard {
    */
   async watch({ pid, startTicks }: LocalProcess): Promise<void> {
     // It has to answer each time: it may have been ended since.
-    this.times += 1;
-    const line = `${pid} ${startTicks} ${this.times}\n`;
-    this.child.stdin!.write(line);
+    this.#times += 1;
+    const line = `${pid} ${startTicks} ${this.#times}\n`;
+    this.#child.stdin!.write(line);
     const until = performance.now() + ANSWER_MS;
-    while (!`\n${this.heard}`.includes(`\n${line}`)) {
-      if (performance.now() > until || this.child.exitCode !== null || this.child.signalCode !== null)
+    while (!`\n${this.#heard}`.includes(`\n${line}`)) {
+      if (performance.now() > until || this.#child.exitCode !== null || this.#child.signalCode !== null)
         throw new RingkeepError('NOT_READY', `nobody would continue ${pid} if this run were killed`);
       await new Promise((resolve) => setTimeout(resolve, 5));
     }
@@ -120,6 +120,6 @@ export class PauseGuard {
 
   /** The run is over. What is still stopped is continued. */
   release(): void {
-    this.child.stdin!.end();
+    this.#child.stdin!.end();
   }
 }

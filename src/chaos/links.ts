@@ -17,8 +17,8 @@ export interface Endpoint {
 /** The flows and proxies of one cluster. */
 export class Links {
   readonly names: readonly string[];
-  private readonly flows = new Map<string, Flow>();
-  private readonly proxies = new Map<string, { readonly proxy: LinkProxy; readonly port: number }>();
+  readonly #flows = new Map<string, Flow>();
+  readonly #proxies = new Map<string, { readonly proxy: LinkProxy; readonly port: number }>();
 
   private constructor(
     endpoints: readonly Endpoint[],
@@ -28,7 +28,8 @@ export class Links {
   ) {
     this.names = endpoints.map(({ name }) => name);
     for (const from of this.names)
-      for (const to of this.names) if (from !== to) this.flows.set(key(from, to), new Flow(from, to, random));
+      for (const to of this.names)
+        if (from !== to) this.#flows.set(key(from, to), new Flow(from, to, random));
     for (const from of this.names) {
       for (const { name: to, address } of endpoints) {
         if (from === to || (from === router && to === router)) continue;
@@ -36,7 +37,7 @@ export class Links {
         const proxy = new LinkProxy({ host, port }, this.flow(from, to), this.flow(to, from));
         const next = ports.next();
         assert(next.done !== true, 'a port for every link');
-        this.proxies.set(key(from, to), { proxy, port: next.value });
+        this.#proxies.set(key(from, to), { proxy, port: next.value });
       }
     }
   }
@@ -45,7 +46,7 @@ export class Links {
   static async open(endpoints: readonly Endpoint[], router: string, ports: readonly number[], seed: number) {
     const links = new Links(endpoints, router, ports.values(), createRandom(seed));
     try {
-      await Promise.all([...links.proxies.values()].map(({ proxy, port }) => proxy.listen(port)));
+      await Promise.all([...links.#proxies.values()].map(({ proxy, port }) => proxy.listen(port)));
       return links;
     } catch (error) {
       links.close();
@@ -60,29 +61,29 @@ export class Links {
 
   /** Where `from` dials to reach `to`. */
   address(from: string, to: string): string {
-    return `127.0.0.1:${this.entry(from, to).port}`;
+    return `127.0.0.1:${this.#entry(from, to).port}`;
   }
 
   flow(from: string, to: string): Flow {
-    const flow = this.flows.get(key(from, to));
+    const flow = this.#flows.get(key(from, to));
     assert(flow !== undefined, `there is a flow from ${from} to ${to}`);
     return flow;
   }
 
   /** The proxy that `from` dials to reach `to`. */
   proxy(from: string, to: string): LinkProxy {
-    return this.entry(from, to).proxy;
+    return this.#entry(from, to).proxy;
   }
 
-  private entry(from: string, to: string) {
-    const entry = this.proxies.get(key(from, to));
+  #entry(from: string, to: string) {
+    const entry = this.#proxies.get(key(from, to));
     assert(entry !== undefined, `there is a link from ${from} to ${to}`);
     return entry;
   }
 
   /** All flows. */
   get all(): Flow[] {
-    return [...this.flows.values()];
+    return [...this.#flows.values()];
   }
 
   /** The flows between a process and all others, both ways. */
@@ -92,7 +93,7 @@ export class Links {
 
   /** The proxies of a process's links, those that it dials and those that are dialled. */
   proxiesAround(name: string): LinkProxy[] {
-    return [...this.proxies.values()]
+    return [...this.#proxies.values()]
       .map(({ proxy }) => proxy)
       .filter(({ there }) => there.from === name || there.to === name);
   }
@@ -105,13 +106,13 @@ export class Links {
 
   /** Clears all flows, and breaks connections that are half open. */
   heal(): void {
-    for (const flow of this.flows.values()) flow.set(CLEAR);
-    for (const { proxy } of this.proxies.values()) proxy.mend();
+    for (const flow of this.#flows.values()) flow.set(CLEAR);
+    for (const { proxy } of this.#proxies.values()) proxy.mend();
   }
 
   /** Ends all proxies with their connections. */
   close(): void {
-    for (const { proxy } of this.proxies.values()) proxy.close();
+    for (const { proxy } of this.#proxies.values()) proxy.close();
   }
 }
 

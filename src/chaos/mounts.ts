@@ -83,33 +83,33 @@ export function missingPowerDisk(): string | null {
 /** An ext4 on a loop device, whose power can be cut. */
 export class PowerDisk {
   readonly path: string;
-  private readonly image: string;
-  private mounted = false;
+  readonly #image: string;
+  #mounted = false;
 
   private constructor(path: string, image: string) {
     this.path = path;
-    this.image = image;
+    this.#image = image;
   }
 
   /** Mounts one of `bytes` on `path`, which is made; its image is beside it. Rejects with RingkeepError NOT_READY. */
   static async mount(path: string, bytes: number): Promise<PowerDisk> {
     const disk = new PowerDisk(path, `${path}.image`);
     await mkdir(path, { recursive: true });
-    await writeFile(disk.image, '');
-    await truncate(disk.image, bytes);
-    await runProgram('mkfs.ext4', ['-q', '-F', '-E', 'lazy_itable_init=0,lazy_journal_init=0', disk.image]);
-    await disk.remount();
+    await writeFile(disk.#image, '');
+    await truncate(disk.#image, bytes);
+    await runProgram('mkfs.ext4', ['-q', '-F', '-E', 'lazy_itable_init=0,lazy_journal_init=0', disk.#image]);
+    await disk.#remount();
     await rm(join(path, 'lost+found'), { recursive: true, force: true });
     return disk;
   }
 
-  private async remount(): Promise<void> {
-    await runProgram('mount', ['-t', 'ext4', '-o', 'loop,noatime', this.image, this.path]);
-    this.mounted = true;
+  async #remount(): Promise<void> {
+    await runProgram('mount', ['-t', 'ext4', '-o', 'loop,noatime', this.#image, this.path]);
+    this.#mounted = true;
   }
 
   /** Writes what shall be there after a power cut, and what shall not. */
-  private async mark(): Promise<void> {
+  async #mark(): Promise<void> {
     const synced = await open(join(this.path, SYNCED), 'w');
     await synced.writeFile(SYNCED);
     await synced.sync();
@@ -122,15 +122,15 @@ export class PowerDisk {
    * before `restore`.
    */
   static async cut(disks: readonly PowerDisk[]): Promise<void> {
-    await Promise.all(disks.map((disk) => disk.mark()));
+    await Promise.all(disks.map((disk) => disk.#mark()));
     await runProgram('perl', ['-e', SHUTDOWN, ...disks.map(({ path }) => path)]);
   }
 
   /** Mounts it again, as after the power has come back. Rejects if it shows what was never synced, or not what was. */
   async restore(): Promise<void> {
     await unmount(this.path);
-    this.mounted = false;
-    await this.remount();
+    this.#mounted = false;
+    await this.#remount();
     const synced = await readFile(join(this.path, SYNCED), 'utf8').catch(() => '');
     const unsynced = await stat(join(this.path, UNSYNCED)).then(
       ({ size }) => size,
@@ -146,8 +146,8 @@ export class PowerDisk {
 
   /** Idempotent. */
   async close(): Promise<void> {
-    if (this.mounted) await runProgram('umount', ['--lazy', this.path]).catch(() => {});
-    this.mounted = false;
-    await rm(this.image, { force: true });
+    if (this.#mounted) await runProgram('umount', ['--lazy', this.path]).catch(() => {});
+    this.#mounted = false;
+    await rm(this.#image, { force: true });
   }
 }

@@ -31,11 +31,11 @@ export interface Rules {
 
 /** The namespaces of one cluster. */
 export class Namespaces {
-  private readonly names: readonly string[];
-  private tables = 0;
+  readonly #names: readonly string[];
+  #tables = 0;
 
   private constructor(names: readonly string[]) {
-    this.names = names;
+    this.#names = names;
   }
 
   /** Why there can be no such network here; null: it can. */
@@ -77,7 +77,7 @@ export class Namespaces {
 
   /** Where a process listens. */
   host(name: string): string {
-    const at = this.names.indexOf(name);
+    const at = this.#names.indexOf(name);
     assert(at >= 0, `there is a namespace for ${name}`);
     return `${SUBNET}.${at + 2}`;
   }
@@ -93,8 +93,8 @@ export class Namespaces {
 
   /** Applies a verdict to the packets that go these ways, `part` of them, where they arrive. */
   async apply(ways: readonly Way[], verdict: Verdict, part = 1): Promise<Rules> {
-    this.tables += 1;
-    const table = `chaos_${this.tables}`;
+    this.#tables += 1;
+    const table = `chaos_${this.#tables}`;
     const receivers = [...new Set(ways.map(({ to }) => to))];
     const chance = part < 1 ? `numgen random mod 1000 < ${Math.round(part * 1_000)}` : '';
     const protocol = verdict === 'drop' ? '' : 'meta l4proto tcp';
@@ -102,17 +102,17 @@ export class Namespaces {
       const senders = ways.filter((way) => way.to === to).map(({ from }) => this.host(from));
       const rule = `ip saddr { ${senders.join(', ')} } ${protocol} ${chance} counter ${verdict}`;
       const chain = `type filter hook input priority 0; policy accept; ${rule};`;
-      await this.nft(to, ['-f', '-'], `table inet ${table} {\n chain input {\n ${chain}\n }\n}\n`);
+      await this.#nft(to, ['-f', '-'], `table inet ${table} {\n chain input {\n ${chain}\n }\n}\n`);
     }
     const count = async (): Promise<number> => {
-      const texts = await Promise.all(receivers.map((to) => this.nft(to, ['list', 'table', 'inet', table])));
+      const texts = await Promise.all(receivers.map((to) => this.#nft(to, ['list', 'table', 'inet', table])));
       return texts
         .flatMap((text) => [...text.matchAll(/counter packets (\d+)/g)])
         .reduce((sum, [, packets]) => sum + Number(packets), 0);
     };
     let removed: Promise<void> | null = null;
     const removeAll = async (): Promise<void> => {
-      await Promise.all(receivers.map((to) => this.nft(to, ['delete', 'table', 'inet', table])));
+      await Promise.all(receivers.map((to) => this.#nft(to, ['delete', 'table', 'inet', table])));
     };
     const remove = (): Promise<void> => {
       removed ??= removeAll();
@@ -123,16 +123,16 @@ export class Namespaces {
 
   /** The rules in a process's namespace; empty: none. */
   rules(name: string): Promise<string> {
-    return this.nft(name, ['list', 'ruleset']);
+    return this.#nft(name, ['list', 'ruleset']);
   }
 
-  private nft(name: string, args: readonly string[], input = ''): Promise<string> {
+  #nft(name: string, args: readonly string[], input = ''): Promise<string> {
     return runProgram('ip', ['netns', 'exec', spaceOf(name), 'nft', ...args], input);
   }
 
   /** Removes everything; the processes in it should be gone. */
   async close(): Promise<void> {
-    for (const [at, name] of this.names.entries()) {
+    for (const [at, name] of this.#names.entries()) {
       // A namespace stays as long as a process is in it, with its end of the link.
       await runProgram('ip', ['link', 'delete', `rk${at}`]).catch(() => {});
       await runProgram('ip', ['netns', 'delete', spaceOf(name)]).catch(() => {});

@@ -35,14 +35,14 @@ class OwnTarget implements Target<ProcessCluster> {
   readonly size: ClusterSize;
   readonly keyspace = '';
   readonly directory: string;
-  private readonly keep: boolean;
+  readonly #keep: boolean;
 
   constructor(cluster: ProcessCluster, { nodes, partitions, replicationFactor, keep }: OwnOptions) {
     this.cluster = cluster;
     this.recovery = new OwnRecovery(cluster);
     this.size = { nodes, partitions, replicationFactor };
     this.directory = cluster.directory;
-    this.keep = keep;
+    this.#keep = keep;
   }
 
   async begin(): Promise<void> {
@@ -59,8 +59,8 @@ class OwnTarget implements Target<ProcessCluster> {
   }
 
   async end(broken: boolean): Promise<string> {
-    await this.cluster.stop({ keep: this.keep || broken });
-    if (this.keep || !broken) return '';
+    await this.cluster.stop({ keep: this.#keep || broken });
+    if (this.#keep || !broken) return '';
     for (const process of this.cluster.processes) await process.wipe();
     return `the logs of its processes are in ${this.directory}`;
   }

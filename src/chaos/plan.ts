@@ -102,18 +102,18 @@ export function isNamed(kind: { readonly kind: string; readonly family: string }
 
 /** Gives out the kinds in an order of its own, all of them before any comes again. */
 class Deck {
-  private readonly kinds: readonly PlannedKind[];
-  private readonly random: Random;
-  private rest: PlannedKind[] = [];
+  readonly #kinds: readonly PlannedKind[];
+  readonly #random: Random;
+  #rest: PlannedKind[] = [];
 
   constructor(kinds: readonly PlannedKind[], random: Random) {
-    this.kinds = kinds;
-    this.random = random;
+    this.#kinds = kinds;
+    this.#random = random;
   }
 
   draw(): PlannedKind {
-    if (this.rest.length === 0) this.rest = [...this.kinds];
-    return this.rest.splice(this.random.integer(this.rest.length), 1)[0]!;
+    if (this.#rest.length === 0) this.#rest = [...this.#kinds];
+    return this.#rest.splice(this.#random.integer(this.#rest.length), 1)[0]!;
   }
 }
 

@@ -26,36 +26,36 @@ export async function revive(node: ClusterProcess): Promise<void> {
 /** Brings a cluster of the run's own back. */
 export class OwnRecovery implements Recovery {
   /** Processes that have ended and were not asked to. */
-  private ends: { readonly name: string; readonly how: string }[] = [];
-  private readonly cluster: ProcessCluster;
+  #ends: { readonly name: string; readonly how: string }[] = [];
+  readonly #cluster: ProcessCluster;
   /** Nodes whose directory was damaged: they may end at any time until the scrub is through. */
-  private readonly damaged = new Set<string>();
+  readonly #damaged = new Set<string>();
   /** Nodes that a fault hits at present: it may end them. */
-  private readonly hit = new Set<string>();
+  readonly #hit = new Set<string>();
 
   constructor(cluster: ProcessCluster) {
-    this.cluster = cluster;
+    this.#cluster = cluster;
     for (const process of [...cluster.processes, ...cluster.spares]) {
       const { name } = process;
-      process.onOwnEnd = (how) => void this.ends.push({ name, how });
+      process.onOwnEnd = (how) => void this.#ends.push({ name, how });
     }
   }
 
   /** A fault is on. Those of disks and limits may end the node that they hit, and no others may. */
   begins(target: string, { family, destroys }: Pick<FaultDriver, 'family' | 'destroys'>): void {
     if (family !== 'disk' && family !== 'limits') return;
-    for (const { name } of this.cluster.nodes) {
+    for (const { name } of this.#cluster.nodes) {
       if (!new RegExp(`\\b${name}\\b`).test(target)) continue;
-      this.hit.add(name);
-      if (destroys === true) this.damaged.add(name);
+      this.#hit.add(name);
+      if (destroys === true) this.#damaged.add(name);
     }
   }
 
   /** Returns what processes did since this was asked last that no fault explains which was on meanwhile. The faults are over. */
   unexplained(): string[] {
-    const findings = this.ends.filter(({ name }) => !this.hit.has(name) && !this.damaged.has(name));
-    this.ends = [];
-    this.hit.clear();
+    const findings = this.#ends.filter(({ name }) => !this.#hit.has(name) && !this.#damaged.has(name));
+    this.#ends = [];
+    this.#hit.clear();
     return findings.map(({ name, how }) => `${name} has ended by itself, ${how}`);
   }
 
@@ -68,8 +68,8 @@ export class OwnRecovery implements Recovery {
     for (;;) {
       try {
         // A node may end by itself more than once: on a disk that failed, under another incarnation.
-        await this.startAll();
-        await this.cluster.whenHealthy(LOOK_MS);
+        await this.#startAll();
+        await this.#cluster.whenHealthy(LOOK_MS);
         return performance.now() - start;
       } catch (error) {
         if (!(error instanceof RingkeepError) || performance.now() - start > timeoutMs) throw error;
@@ -77,11 +77,11 @@ export class OwnRecovery implements Recovery {
     }
   }
 
-  private async startAll(): Promise<void> {
-    const ended = this.cluster.processes.filter(({ running }) => !running);
+  async #startAll(): Promise<void> {
+    const ended = this.#cluster.processes.filter(({ running }) => !running);
     await Promise.all(
       ended.map(async (process) => {
-        if (this.damaged.has(process.name)) await revive(process);
+        if (this.#damaged.has(process.name)) await revive(process);
         else await process.start();
       }),
     );
@@ -97,14 +97,14 @@ export class OwnRecovery implements Recovery {
     let last = 'no scrub has ended';
     while (performance.now() < until) {
       try {
-        const { partitions } = await this.oneScrub(until);
+        const { partitions } = await this.#oneScrub(until);
         const found = partitions.reduce((sum, each) => sum + badReplicas(each).length, 0);
         bad += found;
         if (found === 0 && partitions.every(({ state }) => state === 'SCRUB_AGREED')) {
-          if (await this.areCleared()) {
+          if (await this.#areCleared()) {
             // Until now they might.
-            this.ends = this.ends.filter(({ name }) => !this.damaged.has(name));
-            this.damaged.clear();
+            this.#ends = this.#ends.filter(({ name }) => !this.#damaged.has(name));
+            this.#damaged.clear();
             return bad;
           }
           last = 'a damaged node has not removed all yet that it had of replicas that were replaced';
@@ -123,17 +123,17 @@ export class OwnRecovery implements Recovery {
   }
 
   /** Whether damaged nodes have removed what they had of replicas that were replaced: they may end where they meet the damage. */
-  private async areCleared(): Promise<boolean> {
-    const nodes = this.cluster.nodes.filter(({ name }) => this.damaged.has(name));
-    const replies = await Promise.all(nodes.map((node) => this.cluster.status(node)));
+  async #areCleared(): Promise<boolean> {
+    const nodes = this.#cluster.nodes.filter(({ name }) => this.#damaged.has(name));
+    const replies = await Promise.all(nodes.map((node) => this.#cluster.status(node)));
     return replies.every(({ json }) => (JSON.parse(json) as { readonly clearing: number }).clearing === 0);
   }
 
-  private async oneScrub(until: number): Promise<ScrubReply> {
-    let reply = await this.cluster.scrub({ run: 0, partitions: [] });
+  async #oneScrub(until: number): Promise<ScrubReply> {
+    let reply = await this.#cluster.scrub({ run: 0, partitions: [] });
     while (reply.partitions.some(({ state }) => state === 'SCRUB_RUNNING') && performance.now() < until) {
       await delay(POLL_MS);
-      reply = await this.cluster.scrub({ run: reply.run, partitions: [] });
+      reply = await this.#cluster.scrub({ run: reply.run, partitions: [] });
     }
     return reply;
   }

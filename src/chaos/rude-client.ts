@@ -64,32 +64,32 @@ function requestOf(id: number, part: Partial<Request>): Request {
 
 /** Sends writes to one partition as fast as the transport takes them. */
 class Flood {
-  private readonly session: Session;
-  private readonly partition: number;
-  private readonly partitions: number;
-  private readonly open = new Map<number, string>();
-  private nextId = 1;
-  private logTime = 0;
+  readonly #session: Session;
+  readonly #partition: number;
+  readonly #partitions: number;
+  readonly #open = new Map<number, string>();
+  #nextId = 1;
+  #logTime = 0;
 
   constructor(address: string, partitions: number) {
-    this.partitions = partitions;
-    this.partition = Math.floor(Math.random() * partitions);
+    this.#partitions = partitions;
+    this.#partition = Math.floor(Math.random() * partitions);
     const hello = makeHello({ role: 'client', clientId: randomBytes(CLIENT_ID_BYTES) });
-    this.session = grpcConnector.openSession(address, hello, {
+    this.#session = grpcConnector.openSession(address, hello, {
       onWelcome: () => {},
       onReplies: (replies) => {
-        for (const reply of replies) this.take(reply);
+        for (const reply of replies) this.#take(reply);
       },
       onGoaway: () => {},
       onEnd: () => process.exit(0),
     });
   }
 
-  private take({ id, failure }: Reply): void {
-    const key = this.open.get(id);
-    this.open.delete(id);
+  #take({ id, failure }: Reply): void {
+    const key = this.#open.get(id);
+    this.#open.delete(id);
     if (failure === null || failure === undefined) return;
-    if (failure.code === 'SESSION_TIME') this.logTime = failure.logTime;
+    if (failure.code === 'SESSION_TIME') this.#logTime = failure.logTime;
     if (failure.code !== 'OVERLOADED') return;
     refused += 1;
     if (refused === 1) say({ event: 'effect', text: 'writes are refused with OVERLOADED' });
@@ -97,12 +97,12 @@ class Flood {
     if (key !== undefined && refusedKeys.length < KEYS_KEPT) refusedKeys.push(key);
   }
 
-  private send(key: string): boolean {
-    const id = this.nextId++;
-    const lowWater = this.open.keys().next().value ?? id;
+  #send(key: string): boolean {
+    const id = this.#nextId++;
+    const lowWater = this.#open.keys().next().value ?? id;
     const put = { value: VALUE, codec: 0, ttlMs: 0 };
-    const numbers = { sequence: id, lowWater, sessionTime: this.logTime };
-    this.open.set(id, key);
+    const numbers = { sequence: id, lowWater, sessionTime: this.#logTime };
+    this.#open.set(id, key);
     const part = {
       operation: 'put',
       key: Buffer.from(key),
@@ -110,8 +110,8 @@ class Flood {
       ...numbers,
       timeLeftMs: IMPATIENT_MS,
     } as const;
-    if (!this.session.send(requestOf(id, part))) {
-      this.open.delete(id);
+    if (!this.#session.send(requestOf(id, part))) {
+      this.#open.delete(id);
       return false;
     }
     sent += 1;
@@ -122,13 +122,13 @@ class Flood {
     const name = randomBytes(4).toString('hex');
     for (let burst = 0; ; burst += 1) {
       // A leader tells its log time before it opens a session.
-      if (this.logTime === 0) this.send(keysIn(this.partition, this.partitions, 1, `opening${name}`)[0]!);
+      if (this.#logTime === 0) this.#send(keysIn(this.#partition, this.#partitions, 1, `opening${name}`)[0]!);
       else {
-        const keys = keysIn(this.partition, this.partitions, BURST / 16, `flood${name}x${burst}`);
+        const keys = keysIn(this.#partition, this.#partitions, BURST / 16, `flood${name}x${burst}`);
         for (let copy = 0; copy < 16; copy += 1)
-          for (const key of keys) if (!this.send(copy === 0 ? key : `{${key}}${copy}`)) break;
+          for (const key of keys) if (!this.#send(copy === 0 ? key : `{${key}}${copy}`)) break;
       }
-      await delay(this.logTime === 0 ? 50 : 1);
+      await delay(this.#logTime === 0 ? 50 : 1);
     }
   }
 }

@@ -170,8 +170,8 @@ class Run<C extends ChaosCluster> {
   uncompared = 0;
   readonly skipped: Record<string, number> = {};
   /** Of floods: nobody may have written them. */
-  private readonly refusedKeys: string[] = [];
-  private injected: Injected[] = [];
+  readonly #refusedKeys: string[] = [];
+  #injected: Injected[] = [];
 
   constructor(options: ChaosOptions<C>, target: Target<C>) {
     this.options = options;
@@ -204,11 +204,11 @@ class Run<C extends ChaosCluster> {
     ];
   }
 
-  private get aborted(): boolean {
+  get #aborted(): boolean {
     return this.options.signal?.aborted === true;
   }
 
-  private say(event: ChaosEvent): void {
+  #say(event: ChaosEvent): void {
     this.options.on?.(event);
   }
 
@@ -217,38 +217,38 @@ class Run<C extends ChaosCluster> {
     const until = performance.now() + seconds * 1_000;
     let number = 0;
     for (const round of planRounds(seed, drivers, mixed, this.options)) {
-      if (number >= rounds || performance.now() >= until || this.aborted) return;
+      if (number >= rounds || performance.now() >= until || this.#aborted) return;
       number += 1;
       await delay(round.calmMs, undefined, this.options.signal ? { signal: this.options.signal } : {}).catch(
         () => {},
       );
-      if (this.aborted) return;
+      if (this.#aborted) return;
       // Also what ended by itself since the last round: one fault begins where all is well.
-      if ((await this.recover('the calm')) === null) return;
-      if (!(await this.round(number, round))) return;
+      if ((await this.#recover('the calm')) === null) return;
+      if (!(await this.#round(number, round))) return;
     }
   }
 
   /** Returns whether the cluster is whole again. */
-  private async round(number: number, { kinds, holdMs, seed }: Round): Promise<boolean> {
+  async #round(number: number, { kinds, holdMs, seed }: Round): Promise<boolean> {
     const { cluster, size, keyspace } = this.target;
     const random = createRandom(seed);
     const context = { cluster, random, holdMs, partitions: size.partitions, keyspace };
     const drivers = kinds.map((kind) => this.options.drivers.find((driver) => driver.kind === kind)!);
     try {
       for (const driver of drivers) {
-        if (this.injected.length > 0) await delay(random.next() * holdMs * 0.5);
-        await this.inject(number, driver, context);
+        if (this.#injected.length > 0) await delay(random.next() * holdMs * 0.5);
+        await this.#inject(number, driver, context);
       }
       await delay(holdMs);
     } catch (error) {
       await this.abandon();
       throw error;
     }
-    return this.undo(number);
+    return this.#undo(number);
   }
 
-  private async inject(number: number, driver: PossibleFault<C>, context: FaultContext<C>): Promise<void> {
+  async #inject(number: number, driver: PossibleFault<C>, context: FaultContext<C>): Promise<void> {
     const from = nowUs();
     let active: ActiveFault;
     try {
@@ -260,12 +260,12 @@ class Run<C extends ChaosCluster> {
       const { nodes } = this.target.cluster;
       this.target.recovery.begins(nodes.map(({ name }) => name).join(' '), { family: driver.family });
       this.skipped[driver.kind] = (this.skipped[driver.kind] ?? 0) + 1;
-      this.say({ event: 'skipped', round: number, kind: driver.kind, reason: error.message });
+      this.#say({ event: 'skipped', round: number, kind: driver.kind, reason: error.message });
       return;
     }
-    this.say({ event: 'fault', round: number, kind: driver.kind, target: active.target });
+    this.#say({ event: 'fault', round: number, kind: driver.kind, target: active.target });
     const injected: Injected = { driver, active, from, questions: null };
-    this.injected.push(injected);
+    this.#injected.push(injected);
     this.target.recovery.begins(active.target, driver);
     const lonely = this.target.cluster.nodes.filter(({ name }) => active.cutOff.includes(name));
     if (lonely.length === 0) return;
@@ -278,22 +278,22 @@ class Run<C extends ChaosCluster> {
   }
 
   /** Ends all faults of the round, and waits until the cluster is whole, and no damage is left in it. Returns whether it is. */
-  private async undo(number: number): Promise<boolean> {
-    const injected = this.injected.splice(0);
+  async #undo(number: number): Promise<boolean> {
+    const injected = this.#injected.splice(0);
     if (injected.length === 0) return true;
     for (const { questions } of injected) {
       await questions?.stop();
       this.lonelyQuestions += questions?.asked ?? 0;
     }
     const proofs = await Promise.all(injected.map(({ active }) => proofOf(active)));
-    await Promise.all(injected.map((fault) => this.end(fault)));
-    for (const { active } of injected) await this.judgeRude(active);
+    await Promise.all(injected.map((fault) => this.#end(fault)));
+    for (const { active } of injected) await this.#judgeRude(active);
     this.target.heal();
     const to = nowUs();
     const after = injected.map(({ driver }) => driver.kind).join(', ');
-    const wholeMs = await this.recover(after);
-    const scrubbed = wholeMs === null ? NOT_SCRUBBED : await this.scrub(injected, after);
-    if (wholeMs !== null) await this.guarded('early writes', () => this.lookAtEarlyWrites(injected));
+    const wholeMs = await this.#recover(after);
+    const scrubbed = wholeMs === null ? NOT_SCRUBBED : await this.#scrub(injected, after);
+    if (wholeMs !== null) await this.#guarded('early writes', () => this.#lookAtEarlyWrites(injected));
     for (const [at, { driver, active, from }] of injected.entries()) {
       const { proof, problem } = proofs[at]!;
       const fault: FaultRecord = {
@@ -312,13 +312,13 @@ class Run<C extends ChaosCluster> {
         readGapMs: 0,
       };
       this.faults.push(fault);
-      this.say({ event: 'over', round: number, fault });
+      this.#say({ event: 'over', round: number, fault });
     }
     return wholeMs !== null;
   }
 
   /** Waits until every replica is whole. Returns how long that took, ms; null: it is not, which is a breach. */
-  private async recover(after: string): Promise<number | null> {
+  async #recover(after: string): Promise<number | null> {
     try {
       const ms = await this.target.recovery.whole(RECOVER_MS);
       for (const finding of this.target.recovery.unexplained()) this.bench.breach('recovery', null, finding);
@@ -333,7 +333,7 @@ class Run<C extends ChaosCluster> {
   }
 
   /** Undoes a fault. A process that does not start again is for the recovery, which reports it. */
-  private async end({ active }: Injected): Promise<void> {
+  async #end({ active }: Injected): Promise<void> {
     try {
       await active.undo();
     } catch (error) {
@@ -342,10 +342,10 @@ class Run<C extends ChaosCluster> {
   }
 
   /** Looks for damage that nobody has met, where a fault has done some. Returns what it found, to be added to a proof. */
-  private async scrub(injected: readonly Injected[], after: string): Promise<Scrubbed> {
+  async #scrub(injected: readonly Injected[], after: string): Promise<Scrubbed> {
     if (!injected.some(({ driver }) => driver.destroys === true)) return NOT_SCRUBBED;
     let found = NOT_SCRUBBED;
-    await this.guarded(`scrub after ${after}`, async () => {
+    await this.#guarded(`scrub after ${after}`, async () => {
       const bad = await this.target.recovery.scrub();
       const text = bad === 0 ? 'nothing more' : `${bad} bad replicas, which are replaced`;
       found = { bad, text: `; the scrub finds ${text}` };
@@ -354,7 +354,7 @@ class Run<C extends ChaosCluster> {
   }
 
   /** What does not come to an answer is a breach, and no reason to end without a verdict. */
-  private async guarded(what: string, act: () => Promise<void>): Promise<void> {
+  async #guarded(what: string, act: () => Promise<void>): Promise<void> {
     try {
       await act();
     } catch (error) {
@@ -364,18 +364,18 @@ class Run<C extends ChaosCluster> {
   }
 
   /** What was refused must be so truthfully. */
-  private async judgeRude(active: ActiveFault): Promise<void> {
+  async #judgeRude(active: ActiveFault): Promise<void> {
     const facts = await active.rude?.();
     if (facts === undefined) return;
     this.floodRequests += facts.sent;
     this.floodRefused += facts.refused;
-    this.refusedKeys.push(...facts.refusedKeys);
+    this.#refusedKeys.push(...facts.refusedKeys);
     if (facts.wrong > 0)
       this.bench.breach('G9', null, `${facts.wrong} refusals are not OVERLOADED, not applied, retry after`);
   }
 
   /** What planned changes alone may not lose; anything else may, at `leader`. */
-  private async lookAtEarlyWrites(injected: readonly Injected[]): Promise<void> {
+  async #lookAtEarlyWrites(injected: readonly Injected[]): Promise<void> {
     const gone = await this.early.look(this.bench);
     if (!injected.every(({ driver }) => driver.planned === true)) return;
     // Reported as what it became: the old leader did not answer.
@@ -388,16 +388,16 @@ class Run<C extends ChaosCluster> {
 
   /** Undoes what may be on. */
   async abandon(): Promise<void> {
-    for (const { active, questions } of this.injected.splice(0)) {
+    for (const { active, questions } of this.#injected.splice(0)) {
       await questions?.stop();
       await active.undo().catch(() => {});
     }
   }
 
   /** Reads what floods were refused. */
-  private async verifyRefused(): Promise<void> {
-    const values = await this.bench.client(0).getMany(this.refusedKeys, { timeoutMs: 60_000 });
-    for (const [at, key] of this.refusedKeys.entries())
+  async #verifyRefused(): Promise<void> {
+    const values = await this.bench.client(0).getMany(this.#refusedKeys, { timeoutMs: 60_000 });
+    for (const [at, key] of this.#refusedKeys.entries())
       if (values[at] !== undefined) this.bench.breach('G9', key, 'was refused with OVERLOADED and is there');
   }
 
@@ -409,10 +409,10 @@ class Run<C extends ChaosCluster> {
   async verify(): Promise<void> {
     await this.bench.stop();
     for (const workload of this.workloads)
-      await this.guarded(workload.name, () => workload.verify(this.bench));
-    await this.guarded('what floods were refused', () => this.verifyRefused());
+      await this.#guarded(workload.name, () => workload.verify(this.bench));
+    await this.#guarded('what floods were refused', () => this.#verifyRefused());
     const keys = this.bench.history.map(({ key }) => key);
-    await this.guarded('the comparison of all replicas', async () => {
+    await this.#guarded('the comparison of all replicas', async () => {
       const { problems, open } = await this.target.compare(keys);
       for (const { key, text } of problems) this.bench.breach('recovery', key, text);
       this.uncompared = open;

@@ -48,8 +48,8 @@ export class RunningMember implements Member {
   asked = false;
   /** Nobody has started it again. */
   lost = false;
-  private local: LocalProcess | null = null;
-  private looks = 0;
+  #local: LocalProcess | null = null;
+  #looks = 0;
 
   constructor(name: string, kind: ProcessKind, address: string) {
     this.name = name;
@@ -59,12 +59,12 @@ export class RunningMember implements Member {
 
   /** Takes in what the cluster tells of it. */
   async follow(run: string, pid: number, addresses: readonly string[]): Promise<void> {
-    if (run !== this.run) this.looks = 0;
+    if (run !== this.run) this.#looks = 0;
     // What has once been found and is gone has ended: its pid in what the cluster tells is out of date.
-    else if (this.missing === '' || this.looks >= LOOKS_MAX) return;
-    this.looks += 1;
+    else if (this.missing === '' || this.#looks >= LOOKS_MAX) return;
+    this.#looks += 1;
     const found = await findProcess({ kind: this.kind, id: this.name, pid, addresses });
-    this.local = 'process' in found ? found.process : null;
+    this.#local = 'process' in found ? found.process : null;
     this.missing = 'process' in found ? '' : found.missing;
     this.run = run;
     this.lost = false;
@@ -72,7 +72,7 @@ export class RunningMember implements Member {
 
   /** Its process, as long as that is the one which was found; null: it is not of this machine, or has ended. */
   get process(): LocalProcess | null {
-    return this.local !== null && isStill(this.local) ? this.local : null;
+    return this.#local !== null && isStill(this.#local) ? this.#local : null;
   }
 
   get pid(): number {
@@ -94,13 +94,13 @@ export class RunningCluster implements ChaosCluster {
   readonly journals = null;
   readonly nodeAddresses: readonly string[];
   readonly oneMachine: boolean;
-  private readonly clusterId: string;
-  private guard: PauseGuard | null = null;
+  readonly #clusterId: string;
+  #guard: PauseGuard | null = null;
 
   private constructor(url: string, addresses: readonly string[], first: Attached) {
     this.url = url;
     this.addresses = addresses;
-    this.clusterId = first.topology.clusterId;
+    this.#clusterId = first.topology.clusterId;
     this.router = first.router;
     this.nodes = first.nodes;
     this.nodeAddresses = first.reached ? first.topology.nodes.map(({ clientAddress }) => clientAddress) : [];
@@ -134,7 +134,7 @@ export class RunningCluster implements ChaosCluster {
   }
 
   async status(): Promise<StatusReply> {
-    return (await askRouters(this.addresses, this.clusterId)).status;
+    return (await askRouters(this.addresses, this.#clusterId)).status;
   }
 
   async topology(): Promise<Topology> {
@@ -145,13 +145,13 @@ export class RunningCluster implements ChaosCluster {
 
   /** Begins a scrub of all partitions, or tells how one stands. */
   scrub(order: ScrubOrder): Promise<ScrubReply> {
-    const hello = makeHello({ role: 'client', clusterId: this.clusterId });
+    const hello = makeHello({ role: 'client', clusterId: this.#clusterId });
     return grpcConnector.scrub(this.router.address, hello, order, STATUS_TIMEOUT_MS);
   }
 
   /** Takes in which processes there are now. */
   async refresh(): Promise<Topology> {
-    const { status, address } = await askRouters(this.addresses, this.clusterId);
+    const { status, address } = await askRouters(this.addresses, this.#clusterId);
     const figures = routerPart(status)!;
     await this.router.follow(`${figures.pid}`, figures.pid, [address]);
     const { topology } = status;
@@ -173,30 +173,30 @@ export class RunningCluster implements ChaosCluster {
       topology = await this.refresh();
     } catch (error) {
       if (!(error instanceof RingkeepError)) throw error;
-      this.failIfLost();
+      this.#failIfLost();
       return missing(error.message);
     }
-    this.failIfLost();
+    this.#failIfLost();
     const dead = topology.nodes.filter(({ alive }) => !alive);
     if (dead.length > 0) return missing(dead.map(({ id, reason }) => `${id} is dead: ${reason}`).join('; '));
     const away = this.nodes.filter(({ missing: why, running }) => why === '' && !running);
     if (away.length > 0) return missing(`ended: ${away.map(({ name }) => name).join(', ')}`);
     const boots = new Map(topology.nodes.map(({ id, boot }) => [id, boot]));
-    const reports = this.nodeAddresses.length === 0 ? null : await this.reports(topology);
+    const reports = this.nodeAddresses.length === 0 ? null : await this.#reports(topology);
     const lack = missingIn(topology, boots, reports);
     return lack === null ? true : missing(lack);
   }
 
-  private async reports(topology: Topology): Promise<Map<string, ReplicaReport>> {
+  async #reports(topology: Topology): Promise<Map<string, ReplicaReport>> {
     const replies = await Promise.all(
-      topology.nodes.map((record) => nodeStatus(record, this.clusterId).catch(() => null)),
+      topology.nodes.map((record) => nodeStatus(record, this.#clusterId).catch(() => null)),
     );
     return new Map(
       replies.flatMap((reply) => reply?.replicas ?? []).map((report) => [report.replica, report]),
     );
   }
 
-  private failIfLost(): void {
+  #failIfLost(): void {
     const lost = [this.router, ...this.nodes].filter((member) => member.lost);
     if (lost.length === 0) return;
     const names = lost.map(({ name }) => name).join(', ');
@@ -214,8 +214,8 @@ export class RunningCluster implements ChaosCluster {
     const { process } = member;
     if (process === null)
       throw new RingkeepError('NOT_READY', `${member.name}: ${member.missing || 'ended'}`);
-    this.guard ??= new PauseGuard();
-    await this.guard.watch(process);
+    this.#guard ??= new PauseGuard();
+    await this.#guard.watch(process);
     if (!signalStill(process, 'SIGSTOP'))
       throw new RingkeepError('NOT_READY', `${member.name} has ended meanwhile`);
     return { process, resume: () => void signalStill(process, 'SIGCONT') };
@@ -250,8 +250,8 @@ export class RunningCluster implements ChaosCluster {
 
   /** What is still stopped by this run is continued. */
   release(): void {
-    this.guard?.release();
-    this.guard = null;
+    this.#guard?.release();
+    this.#guard = null;
   }
 }
 

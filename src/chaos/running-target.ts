@@ -20,12 +20,12 @@ const POLL_MS = 100;
 
 /** Waits for others. */
 class RunningRecovery implements Recovery {
-  private readonly cluster: RunningCluster;
+  readonly #cluster: RunningCluster;
   /** The lives that are accounted for. */
-  private readonly runs = new Map<RunningMember, string>();
+  readonly #runs = new Map<RunningMember, string>();
 
   constructor(cluster: RunningCluster) {
-    this.cluster = cluster;
+    this.#cluster = cluster;
     this.unexplained();
   }
 
@@ -34,11 +34,11 @@ class RunningRecovery implements Recovery {
 
   unexplained(): string[] {
     const findings: string[] = [];
-    for (const member of [this.cluster.router, ...this.cluster.nodes]) {
-      const former = this.runs.get(member) ?? member.run;
+    for (const member of [this.#cluster.router, ...this.#cluster.nodes]) {
+      const former = this.#runs.get(member) ?? member.run;
       if (former !== member.run && !member.asked)
         findings.push(`${member.name} is another process than before, and no fault of this run has ended it`);
-      this.runs.set(member, member.run);
+      this.#runs.set(member, member.run);
       member.asked = false;
     }
     return findings;
@@ -49,7 +49,7 @@ class RunningRecovery implements Recovery {
     await eventually(
       'a whole cluster',
       async (missing) => {
-        const whole = await this.cluster.ifWhole(missing);
+        const whole = await this.#cluster.ifWhole(missing);
         if (whole === null) await delay(POLL_MS);
         return whole;
       },
@@ -108,8 +108,8 @@ class RunningTarget implements Target<RunningCluster> {
   readonly size: ClusterSize;
   readonly keyspace = `chaos-${randomBytes(6).toString('hex')}`;
   readonly directory = '';
-  private begun = false;
-  private ended: Promise<string> | null = null;
+  #begun = false;
+  #ended: Promise<string> | null = null;
 
   constructor(cluster: RunningCluster, size: ClusterSize) {
     this.cluster = cluster;
@@ -125,7 +125,7 @@ class RunningTarget implements Target<RunningCluster> {
       const text = `the cluster is not whole, and was left alone: ${error.message}`;
       throw new RingkeepError('NOT_READY', text, 'not_applied', { cause: error });
     }
-    this.begun = true;
+    this.#begun = true;
   }
 
   /** There is nothing of this run between the processes. */
@@ -143,13 +143,13 @@ class RunningTarget implements Target<RunningCluster> {
   }
 
   end(): Promise<string> {
-    this.ended ??= this.leave();
-    return this.ended;
+    this.#ended ??= this.#leave();
+    return this.#ended;
   }
 
-  private async leave(): Promise<string> {
+  async #leave(): Promise<string> {
     this.cluster.release();
-    if (!this.begun) return '';
+    if (!this.#begun) return '';
     try {
       await emptyKeyspace(this.cluster.url, this.keyspace);
       return '';

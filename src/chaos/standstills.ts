@@ -13,22 +13,22 @@ const LATE_MS = 15;
 export class Standstills {
   /** In order, µs of the history's clock. */
   readonly windows: Window[] = [];
-  private readonly timer: NodeJS.Timeout;
-  private last = nowUs();
+  readonly #timer: NodeJS.Timeout;
+  #last = nowUs();
 
   constructor() {
-    this.timer = setInterval(() => this.look(), EVERY_MS);
-    this.timer.unref();
+    this.#timer = setInterval(() => this.#look(), EVERY_MS);
+    this.#timer.unref();
   }
 
-  private look(): void {
+  #look(): void {
     const now = nowUs();
-    const due = this.last + EVERY_MS * 1_000;
+    const due = this.#last + EVERY_MS * 1_000;
     if (now - due >= LATE_MS * 1_000) this.windows.push({ from: due, to: now });
-    this.last = now;
+    this.#last = now;
   }
 
   stop(): void {
-    clearInterval(this.timer);
+    clearInterval(this.#timer);
   }
 }

@@ -26,10 +26,10 @@ export class TamperedCalls {
   count = 0;
   /** The first of them, as strace shows it. */
   example = '';
-  private readonly child: ChildProcess;
+  readonly #child: ChildProcess;
 
   private constructor(child: ChildProcess) {
-    this.child = child;
+    this.#child = child;
   }
 
   /** Attaches to a process. Rejects with RingkeepError NOT_READY if that is not possible. */
@@ -64,8 +64,8 @@ export class TamperedCalls {
         fail(said.trim());
       });
       child.stderr?.on('data', (chunk: Buffer) => {
-        said = tampered.read(said + chunk.toString());
-        if (!tampered.attached) return;
+        said = tampered.#read(said + chunk.toString());
+        if (!tampered.#attached) return;
         clearTimeout(timer);
         resolve();
       });
@@ -73,25 +73,25 @@ export class TamperedCalls {
     return tampered;
   }
 
-  private attached = false;
+  #attached = false;
 
   /** Takes whole lines; returns what is left. */
-  private read(text: string): string {
+  #read(text: string): string {
     const lines = text.split('\n');
     const rest = lines.pop() ?? '';
     for (const line of lines) {
-      if (/strace: Process \d+ attached/.test(line)) this.attached = true;
+      if (/strace: Process \d+ attached/.test(line)) this.#attached = true;
       if (!/\((INJECTED|DELAYED|INJECTED: .*)\)/.test(line)) continue;
       this.count += 1;
       if (this.count === 1) this.example = line.replace(/^\[pid +\d+\] /, '').trim();
     }
     // What strace says when it cannot attach has no further lines.
-    return this.attached ? rest : text.slice(-1_000);
+    return this.#attached ? rest : text.slice(-1_000);
   }
 
   /** Lets the process go. Idempotent. */
   async detach(): Promise<void> {
-    const { child } = this;
+    const child = this.#child;
     if (child.exitCode !== null || child.signalCode !== null) return;
     const gone = once(child, 'exit');
     child.kill('SIGTERM');

@@ -44,72 +44,72 @@ function residentOf(pid: number): number {
 
 /** Looks at a cluster several times a second. */
 export class Watch {
-  private readonly cluster: ChaosCluster;
-  private readonly epochs = new Map<number, number>();
-  private readonly changes: LeaderChange[] = [];
-  private readonly absences: Window[] = [];
-  private answered = true;
-  private residentMax = 0;
-  private unplanned = 0;
-  private timer: NodeJS.Timeout | null = null;
-  private looking: Promise<void> = Promise.resolve();
-  private standstills: Standstills | null = null;
+  readonly #cluster: ChaosCluster;
+  readonly #epochs = new Map<number, number>();
+  readonly #changes: LeaderChange[] = [];
+  readonly #absences: Window[] = [];
+  #answered = true;
+  #residentMax = 0;
+  #unplanned = 0;
+  #timer: NodeJS.Timeout | null = null;
+  #looking: Promise<void> = Promise.resolve();
+  #standstills: Standstills | null = null;
 
   constructor(cluster: ChaosCluster) {
-    this.cluster = cluster;
+    this.#cluster = cluster;
   }
 
   async start(): Promise<void> {
-    this.standstills = new Standstills();
-    await this.look();
-    this.changes.length = 0;
-    this.unplanned = await this.countUnplanned();
-    this.timer = setInterval(() => {
-      this.looking = this.looking.then(() => this.look());
+    this.#standstills = new Standstills();
+    await this.#look();
+    this.#changes.length = 0;
+    this.#unplanned = await this.#countUnplanned();
+    this.#timer = setInterval(() => {
+      this.#looking = this.#looking.then(() => this.#look());
     }, LOOK_MS);
   }
 
-  private async look(): Promise<void> {
-    for (const { pid } of this.cluster.processes)
-      if (pid > 0) this.residentMax = Math.max(this.residentMax, residentOf(pid));
+  async #look(): Promise<void> {
+    for (const { pid } of this.#cluster.processes)
+      if (pid > 0) this.#residentMax = Math.max(this.#residentMax, residentOf(pid));
     const asked = nowUs();
-    const topology = await this.cluster.topology().catch(() => null);
+    const topology = await this.#cluster.topology().catch(() => null);
     if (topology === null) {
-      const from = this.answered ? asked : this.absences.pop()!.from;
-      this.absences.push({ from, to: asked });
+      const from = this.#answered ? asked : this.#absences.pop()!.from;
+      this.#absences.push({ from, to: asked });
     }
-    this.answered = topology !== null;
+    this.#answered = topology !== null;
     const at = nowUs();
     for (const { partition, epoch, leader } of topology?.records ?? []) {
-      if (leader === null || (this.epochs.get(partition) ?? -1) >= epoch) continue;
-      this.epochs.set(partition, epoch);
-      this.changes.push({ at, partition, node: leader.node, epoch });
+      if (leader === null || (this.#epochs.get(partition) ?? -1) >= epoch) continue;
+      this.#epochs.set(partition, epoch);
+      this.#changes.push({ at, partition, node: leader.node, epoch });
     }
   }
 
-  private async countUnplanned(): Promise<number> {
-    const lines = (this.cluster.journals ?? []).map((journal) => journal.logged(UNPLANNED));
+  async #countUnplanned(): Promise<number> {
+    const lines = (this.#cluster.journals ?? []).map((journal) => journal.logged(UNPLANNED));
     return (await Promise.all(lines)).flat().length;
   }
 
   /** Whether a planned change has become another since this was asked last; null: nobody can read what processes log. */
   async unplannedSinceLast(): Promise<boolean | null> {
-    if (this.cluster.journals === null) return null;
-    const before = this.unplanned;
-    this.unplanned = await this.countUnplanned();
-    return this.unplanned > before;
+    if (this.#cluster.journals === null) return null;
+    const before = this.#unplanned;
+    this.#unplanned = await this.#countUnplanned();
+    return this.#unplanned > before;
   }
 
   /** Looks no more. */
   cease(): void {
-    if (this.timer !== null) clearInterval(this.timer);
-    this.standstills?.stop();
+    if (this.#timer !== null) clearInterval(this.#timer);
+    this.#standstills?.stop();
   }
 
   async stop(): Promise<WatchFacts> {
     this.cease();
-    await this.looking;
-    const { journals, oneMachine } = this.cluster;
+    await this.#looking;
+    const { journals, oneMachine } = this.#cluster;
     let earlyCounted = 0;
     for (const journal of journals ?? []) {
       for (const line of await journal.logLines()) {
@@ -117,11 +117,11 @@ export class Watch {
       }
     }
     return {
-      residentMax: oneMachine ? this.residentMax : null,
-      leaderChanges: this.changes,
-      routerless: this.absences,
+      residentMax: oneMachine ? this.#residentMax : null,
+      leaderChanges: this.#changes,
+      routerless: this.#absences,
       earlyCounted: journals === null ? null : earlyCounted,
-      standstills: this.standstills?.windows ?? [],
+      standstills: this.#standstills?.windows ?? [],
     };
   }
 }

@@ -72,178 +72,179 @@ function isBlind({ kind, condition, refused }: TimedAction): number {
 }
 
 class Search {
-  private readonly plan: Plan;
-  private readonly limits: SearchLimits;
+  readonly #plan: Plan;
+  readonly #limits: SearchLimits;
   /** Whether paths that lead nowhere are left early. */
-  private readonly prune: boolean;
-  private readonly count: number;
-  private readonly linearized: Uint8Array;
-  private linearizedCount = 0;
+  readonly #prune: boolean;
+  readonly #count: number;
+  readonly #linearized: Uint8Array;
+  #linearizedCount = 0;
   /** All required actions below are linearized. */
-  private base = 0;
+  #base = 0;
   /** Members of each class that are linearized, always the first ones; and the classes with any, in order of use. */
-  private readonly used: Int32Array;
+  readonly #used: Int32Array;
   /** By number, and by class: writes that do not look at the state. */
-  private readonly blind: Uint8Array;
-  private readonly blindClass: Uint8Array;
-  private readonly usedClasses: number[] = [];
+  readonly #blind: Uint8Array;
+  readonly #blindClass: Uint8Array;
+  readonly #usedClasses: number[] = [];
   /** No rank below has actions left. */
-  private lowestRank = 0;
-  private readonly contents = new Map<Content, number>();
+  #lowestRank = 0;
+  readonly #contents = new Map<Content, number>();
   /** Configurations that cannot be completed, by how many required actions are linearized in them. */
-  private readonly failed = new Map<number, Set<string>>();
-  private failedCount = 0;
-  private readonly path: Frame[] = [];
-  private steps = 0;
+  readonly #failed = new Map<number, Set<string>>();
+  #failedCount = 0;
+  readonly #path: Frame[] = [];
+  #steps = 0;
   /** Choices of the longest beginning; the first `agreeing` ones are those of the path. */
-  private readonly best: number[] = [];
-  private bestCount = -1;
-  private agreeing = 0;
-  private stuck = -1;
+  readonly #best: number[] = [];
+  #bestCount = -1;
+  #agreeing = 0;
+  #stuck = -1;
 
   constructor(plan: Plan, limits: SearchLimits, prune: boolean) {
-    this.plan = plan;
-    this.limits = limits;
-    this.prune = prune;
-    this.count = plan.actions.length;
-    this.linearized = new Uint8Array(this.count);
-    this.used = new Int32Array(plan.classes.length);
-    this.blind = Uint8Array.from(plan.actions, isBlind);
-    this.blindClass = Uint8Array.from(plan.classes, ({ action }) => isBlind(action));
+    this.#plan = plan;
+    this.#limits = limits;
+    this.#prune = prune;
+    this.#count = plan.actions.length;
+    this.#linearized = new Uint8Array(this.#count);
+    this.#used = new Int32Array(plan.classes.length);
+    this.#blind = Uint8Array.from(plan.actions, isBlind);
+    this.#blindClass = Uint8Array.from(plan.classes, ({ action }) => isBlind(action));
   }
 
   run(): SearchResult {
-    if (this.count === 0) return this.end('ok', []);
-    let frame = this.enter(INITIAL);
+    if (this.#count === 0) return this.#end('ok', []);
+    let frame = this.#enter(INITIAL);
     for (;;) {
       const index = frame.at++;
       const choice = frame.choices[index];
       if (choice === undefined) {
-        this.noteStuck();
-        if (!frame.forced) this.remember(frame.key ?? this.keyOf(frame.state));
-        const parent = this.path.pop();
-        if (parent === undefined) return this.end('illegal', this.best);
-        this.agreeing = Math.min(this.agreeing, this.path.length);
-        this.undo(parent.taken);
+        this.#noteStuck();
+        if (!frame.forced) this.#remember(frame.key ?? this.#keyOf(frame.state));
+        const parent = this.#path.pop();
+        if (parent === undefined) return this.#end('illegal', this.#best);
+        this.#agreeing = Math.min(this.#agreeing, this.#path.length);
+        this.#undo(parent.taken);
         frame = parent;
         continue;
       }
-      if (this.exhausted()) {
-        this.noteStuck();
-        return this.end('unknown', this.best);
+      if (this.#exhausted()) {
+        this.#noteStuck();
+        return this.#end('unknown', this.#best);
       }
       frame.taken = choice;
-      this.take(choice);
-      this.path.push(frame);
-      if (this.linearizedCount === this.count)
-        return this.end(
+      this.#take(choice);
+      this.#path.push(frame);
+      if (this.#linearizedCount === this.#count)
+        return this.#end(
           'ok',
-          this.path.map(({ taken }) => taken),
+          this.#path.map(({ taken }) => taken),
         );
       const state = frame.states[index]!;
-      const known = this.failed.get(this.linearizedCount);
-      const key = known === undefined ? null : this.keyOf(state);
+      const known = this.#failed.get(this.#linearizedCount);
+      const key = known === undefined ? null : this.#keyOf(state);
       if (key !== null && known!.has(key)) {
-        this.path.pop();
-        this.undo(choice);
+        this.#path.pop();
+        this.#undo(choice);
       } else {
-        frame = this.enter(state);
+        frame = this.#enter(state);
         frame.key = key;
       }
     }
   }
 
-  private exhausted(): boolean {
-    this.steps++;
-    const { stepsMax, configurationsMax, stop } = this.limits;
-    if (this.steps > stepsMax || this.failedCount > configurationsMax) return true;
-    return this.steps % STOP_STEPS === 0 && stop();
+  #exhausted(): boolean {
+    this.#steps++;
+    const { stepsMax, configurationsMax, stop } = this.#limits;
+    if (this.#steps > stepsMax || this.#failedCount > configurationsMax) return true;
+    return this.#steps % STOP_STEPS === 0 && stop();
   }
 
-  private remember(key: string): void {
-    const known = this.failed.get(this.linearizedCount);
-    if (known === undefined) this.failed.set(this.linearizedCount, new Set([key]));
+  #remember(key: string): void {
+    const known = this.#failed.get(this.#linearizedCount);
+    if (known === undefined) this.#failed.set(this.#linearizedCount, new Set([key]));
     else known.add(key);
-    this.failedCount++;
+    this.#failedCount++;
   }
 
-  private end(result: SearchResult['result'], choices: readonly number[]): SearchResult {
-    const order = this.positionsOf(choices);
-    return { result, steps: this.steps, order, stuck: result === 'ok' ? -1 : this.stuck };
+  #end(result: SearchResult['result'], choices: readonly number[]): SearchResult {
+    const order = this.#positionsOf(choices);
+    return { result, steps: this.#steps, order, stuck: result === 'ok' ? -1 : this.#stuck };
   }
 
   // ------------------------------------------------------------ choices
 
   /** Finds what may come next in a configuration. */
-  private enter(state: State): Frame {
-    const { actions, next, lazy, classes, classOfFace } = this.plan;
-    const head = 2 * this.count;
+  #enter(state: State): Frame {
+    const { actions, next, lazy, classes, classOfFace } = this.#plan;
+    const head = 2 * this.#count;
     const choices: number[] = [];
     const states: State[] = [];
     const shown: number[] = [];
-    const idle = this.isIdle;
+    const idle = this.#isIdle;
     let node = next[head]!;
-    for (; node < this.count; node = next[node]!) {
+    for (; node < this.#count; node = next[node]!) {
       const action = actions[node]!;
       const after = step(state, action);
       if (isRead(action)) {
-        if (after !== null && (after === state || this.isUnique(node))) {
-          return this.frame(state, [node], [after], true);
+        if (after !== null && (after === state || this.#isUnique(node))) {
+          return this.#frame(state, [node], [after], true);
         }
-        const found = lazy && after === null ? classOfFace[this.plan.demands[node]!]! : -1;
+        const found = lazy && after === null ? classOfFace[this.#plan.demands[node]!]! : -1;
         if (found >= 0 && !shown.includes(found)) shown.push(found);
       }
-      if (after === null || (idle && this.blind[node] === 1) || !this.mayFollow(state, after, node)) continue;
+      if (after === null || (idle && this.#blind[node] === 1) || !this.#mayFollow(state, after, node))
+        continue;
       choices.push(node);
       states.push(after);
     }
     // The list always has a return here: of the required action left that returns first.
-    const firstEnd = actions[node - this.count]!.end;
+    const firstEnd = actions[node - this.#count]!.end;
     const classCount = lazy ? shown.length : classes.length;
     for (let at = 0; at < classCount; at++) {
       const index = lazy ? shown[at]! : at;
       const { action, members, gives } = classes[index]!;
-      const used = this.used[index]!;
-      if (used === members.length || this.callOf(index, used) > firstEnd) continue;
-      if (idle && this.blindClass[index] === 1) continue;
+      const used = this.#used[index]!;
+      if (used === members.length || this.#callOf(index, used) > firstEnd) continue;
+      if (idle && this.#blindClass[index] === 1) continue;
       const after = step(state, action);
-      if (after === null || !this.keepsNeeds(state, after, -1, gives) || this.isAboveCeiling(after, -1))
+      if (after === null || !this.#keepsNeeds(state, after, -1, gives) || this.#isAboveCeiling(after, -1))
         continue;
       choices.push(-1 - index);
       states.push(after);
     }
-    return this.frame(state, choices, states, false);
+    return this.#frame(state, choices, states, false);
   }
 
-  private frame(state: State, choices: number[], states: State[], forced: boolean): Frame {
+  #frame(state: State, choices: number[], states: State[], forced: boolean): Frame {
     return { state, choices, states, forced, at: 0, key: null, taken: 0 };
   }
 
   /** The last choice was an open write: what follows has to look at the state. */
-  private get isIdle(): boolean {
-    const last = this.path.at(-1)?.taken ?? 0;
-    return this.prune && last < 0;
+  get #isIdle(): boolean {
+    const last = this.#path.at(-1)?.taken ?? 0;
+    return this.#prune && last < 0;
   }
 
-  private callOf(index: number, used: number): number {
-    return this.plan.calls[this.plan.classes[index]!.members[used]!]!;
+  #callOf(index: number, used: number): number {
+    return this.#plan.calls[this.#plan.classes[index]!.members[used]!]!;
   }
 
-  private isUnique(node: number): boolean {
-    const { demands, unique, actions } = this.plan;
+  #isUnique(node: number): boolean {
+    const { demands, unique, actions } = this.#plan;
     return actions[node]!.kind === 'get' && demands[node]! >= 0 && unique[demands[node]!] === 1;
   }
 
-  private mayFollow(state: State, after: State, node: number): boolean {
-    if (this.isAboveCeiling(after, node)) return false;
-    if (isRead(this.plan.actions[node]!)) return true;
-    return this.keepsNeeds(state, after, node, this.plan.gives[node]!);
+  #mayFollow(state: State, after: State, node: number): boolean {
+    if (this.#isAboveCeiling(after, node)) return false;
+    if (isRead(this.#plan.actions[node]!)) return true;
+    return this.#keepsNeeds(state, after, node, this.#plan.gives[node]!);
   }
 
   /** Whether every action left that demands the state's face can still have it. `node` is the action taken, or -1. */
-  private keepsNeeds(state: State, after: State, node: number, gives: number): boolean {
-    const { faces, needs, supply, demands } = this.plan;
-    if (!this.prune) return true;
+  #keepsNeeds(state: State, after: State, node: number, gives: number): boolean {
+    const { faces, needs, supply, demands } = this.#plan;
+    if (!this.#prune) return true;
     const face = faces.get(faceOf(state.content));
     if (face === undefined) return true;
     const needed = needs[face]! - (node >= 0 && demands[node] === face ? 1 : 0);
@@ -252,10 +253,10 @@ class Search {
   }
 
   /** Whether an action left, other than `node`, demands a version below what the state has. */
-  private isAboveCeiling(after: State, node: number): boolean {
-    const { ceilings, left, rank } = this.plan;
-    if (!this.prune) return false;
-    let lowest = this.lowestRank;
+  #isAboveCeiling(after: State, node: number): boolean {
+    const { ceilings, left, rank } = this.#plan;
+    if (!this.#prune) return false;
+    let lowest = this.#lowestRank;
     const own = node < 0 ? -1 : rank[node]!;
     while (lowest < ceilings.length && left[lowest]! - (lowest === own ? 1 : 0) === 0) lowest++;
     return lowest < ceilings.length && after.low > ceilings[lowest]!;
@@ -263,83 +264,83 @@ class Search {
 
   // ------------------------------------------------------------ the path
 
-  private take(choice: number): void {
-    const { supply } = this.plan;
+  #take(choice: number): void {
+    const { supply } = this.#plan;
     if (choice < 0) {
       const index = -1 - choice;
-      if (this.used[index]! === 0) this.usedClasses.push(index);
-      this.used[index]!++;
-      const { gives } = this.plan.classes[index]!;
+      if (this.#used[index]! === 0) this.#usedClasses.push(index);
+      this.#used[index]!++;
+      const { gives } = this.#plan.classes[index]!;
       if (gives >= 0) supply[gives]!--;
       return;
     }
-    const { next, previous, needs, demands, gives, left, rank } = this.plan;
-    for (const node of [choice, choice + this.count]) {
+    const { next, previous, needs, demands, gives, left, rank } = this.#plan;
+    for (const node of [choice, choice + this.#count]) {
       next[previous[node]!] = next[node]!;
       previous[next[node]!] = previous[node]!;
     }
-    this.linearized[choice] = 1;
-    this.linearizedCount++;
-    while (this.base < this.count && this.linearized[this.base] === 1) this.base++;
+    this.#linearized[choice] = 1;
+    this.#linearizedCount++;
+    while (this.#base < this.#count && this.#linearized[this.#base] === 1) this.#base++;
     if (demands[choice]! >= 0) needs[demands[choice]!]!--;
     if (gives[choice]! >= 0) supply[gives[choice]!]!--;
     if (rank[choice]! >= 0) left[rank[choice]!]!--;
-    while (this.lowestRank < left.length && left[this.lowestRank] === 0) this.lowestRank++;
+    while (this.#lowestRank < left.length && left[this.#lowestRank] === 0) this.#lowestRank++;
   }
 
   /** Takes the last choice back. The list is mended in the reverse order, so its neighbours are as they were. */
-  private undo(choice: number): void {
-    const { supply } = this.plan;
+  #undo(choice: number): void {
+    const { supply } = this.#plan;
     if (choice < 0) {
       const index = -1 - choice;
-      this.used[index]!--;
-      if (this.used[index]! === 0) this.usedClasses.splice(this.usedClasses.lastIndexOf(index), 1);
-      const { gives } = this.plan.classes[index]!;
+      this.#used[index]!--;
+      if (this.#used[index]! === 0) this.#usedClasses.splice(this.#usedClasses.lastIndexOf(index), 1);
+      const { gives } = this.#plan.classes[index]!;
       if (gives >= 0) supply[gives]!++;
       return;
     }
-    const { next, previous, needs, demands, gives, left, rank } = this.plan;
-    for (const node of [choice + this.count, choice]) {
+    const { next, previous, needs, demands, gives, left, rank } = this.#plan;
+    for (const node of [choice + this.#count, choice]) {
       next[previous[node]!] = node;
       previous[next[node]!] = node;
     }
-    this.linearized[choice] = 0;
-    this.linearizedCount--;
-    this.base = Math.min(this.base, choice);
+    this.#linearized[choice] = 0;
+    this.#linearizedCount--;
+    this.#base = Math.min(this.#base, choice);
     if (demands[choice]! >= 0) needs[demands[choice]!]!++;
     if (gives[choice]! >= 0) supply[gives[choice]!]!++;
     if (rank[choice]! < 0) return;
     left[rank[choice]!]!++;
-    this.lowestRank = Math.min(this.lowestRank, rank[choice]!);
+    this.#lowestRank = Math.min(this.#lowestRank, rank[choice]!);
   }
 
   /**
    * Returns the configuration as text. Required actions are given from the first one that is left; which open writes are
    * linearized, by how many of each class.
    */
-  private keyOf(state: State): string {
+  #keyOf(state: State): string {
     let bits = '';
-    let seen = this.base;
-    for (let at = this.base; seen < this.linearizedCount; at += BITS) {
+    let seen = this.#base;
+    for (let at = this.#base; seen < this.#linearizedCount; at += BITS) {
       let word = 0;
-      for (let bit = 0; bit < BITS && at + bit < this.count; bit++) {
-        if (this.linearized[at + bit] === 0) continue;
+      for (let bit = 0; bit < BITS && at + bit < this.#count; bit++) {
+        if (this.#linearized[at + bit] === 0) continue;
         word |= 1 << bit;
         seen++;
       }
       bits += String.fromCharCode(word);
     }
-    const open = this.usedClasses.map((index) => `${index}.${this.used[index]}`).sort();
-    let content = this.contents.get(state.content);
+    const open = this.#usedClasses.map((index) => `${index}.${this.#used[index]}`).sort();
+    let content = this.#contents.get(state.content);
     if (content === undefined) {
-      content = this.contents.size;
-      this.contents.set(state.content, content);
+      content = this.#contents.size;
+      this.#contents.set(state.content, content);
     }
-    return `${this.base}:${bits}|${open.join()}|${content},${state.exact ? '=' : ''}${state.low}${this.isIdle ? '!' : ''}`;
+    return `${this.#base}:${bits}|${open.join()}|${content},${state.exact ? '=' : ''}${state.low}${this.#isIdle ? '!' : ''}`;
   }
 
-  private positionsOf(choices: readonly number[]): number[] {
-    const { positions, classes } = this.plan;
+  #positionsOf(choices: readonly number[]): number[] {
+    const { positions, classes } = this.#plan;
     const seen = new Map<number, number>();
     return choices.map((choice) => {
       if (choice >= 0) return positions[choice]!;
@@ -349,16 +350,16 @@ class Search {
     });
   }
 
-  private noteStuck(): void {
-    if (this.linearizedCount <= this.bestCount) return;
-    this.bestCount = this.linearizedCount;
+  #noteStuck(): void {
+    if (this.#linearizedCount <= this.#bestCount) return;
+    this.#bestCount = this.#linearizedCount;
     // Only what differs: copying whole paths would be quadratic in a long history.
-    for (let at = this.agreeing; at < this.path.length; at++) this.best[at] = this.path[at]!.taken;
-    this.best.length = this.path.length;
-    this.agreeing = this.path.length;
-    let node = this.plan.next[2 * this.count]!;
-    while (node < this.count) node = this.plan.next[node]!;
-    this.stuck = this.plan.positions[node - this.count]!;
+    for (let at = this.#agreeing; at < this.#path.length; at++) this.#best[at] = this.#path[at]!.taken;
+    this.#best.length = this.#path.length;
+    this.#agreeing = this.#path.length;
+    let node = this.#plan.next[2 * this.#count]!;
+    while (node < this.#count) node = this.#plan.next[node]!;
+    this.#stuck = this.#plan.positions[node - this.#count]!;
   }
 }
 

@@ -23,30 +23,30 @@ const USUAL_MS_MIN = 0.1;
 
 /** The hedges of one client. */
 export class Hedging {
-  private tokens = HEDGE_BURST;
-  private usualMs = AFTER_MS_MIN / FACTOR;
+  #tokens = HEDGE_BURST;
+  #usualMs = AFTER_MS_MIN / FACTOR;
 
   /** A read was started. */
   earn(): void {
-    this.tokens = Math.min(HEDGE_BURST, this.tokens + HEDGE_RATIO);
+    this.#tokens = Math.min(HEDGE_BURST, this.#tokens + HEDGE_RATIO);
   }
 
   /** A first attempt was answered, or overtaken by its hedge, after `ms`. */
   answered(ms: number): void {
-    this.usualMs =
-      ms > this.usualMs ? this.usualMs * (1 + STEP) : Math.max(USUAL_MS_MIN, this.usualMs * (1 - STEP));
+    this.#usualMs =
+      ms > this.#usualMs ? this.#usualMs * (1 + STEP) : Math.max(USUAL_MS_MIN, this.#usualMs * (1 - STEP));
   }
 
   /** How long an attempt may be unanswered before it is hedged, ms. */
   get afterMs(): number {
-    const most = Math.max(AFTER_MS_MAX, this.usualMs * FACTOR_MIN);
-    return Math.min(most, Math.max(AFTER_MS_MIN, this.usualMs * FACTOR));
+    const most = Math.max(AFTER_MS_MAX, this.#usualMs * FACTOR_MIN);
+    return Math.min(most, Math.max(AFTER_MS_MIN, this.#usualMs * FACTOR));
   }
 
   /** Takes one hedge of the budget; false if it is spent. */
   take(): boolean {
-    if (this.tokens < 1) return false;
-    this.tokens -= 1;
+    if (this.#tokens < 1) return false;
+    this.#tokens -= 1;
     return true;
   }
 }

@@ -170,7 +170,7 @@ export class Operation implements SessionPin {
   /** An increment that goes to the sub-counter of this set, in `partition`; what its home was at when that set was in effect. 0: it does not. */
   saltSet = 0;
   saltIndex = 0;
-  private home = -1;
+  #home = -1;
   /** The second attempt beside this one; and of such an attempt, the first one. */
   hedge: Operation | null = null;
   /** This attempt has had its second one. */
@@ -224,7 +224,7 @@ export class Operation implements SessionPin {
 
   /** Pins an increment that was never sent to a sub-counter; `partition` was its home. */
   goToSub(partition: number, set: number, index: number): void {
-    this.home = this.partition;
+    this.#home = this.partition;
     this.partition = partition;
     this.saltIn = partition + 1;
     this.saltSet = set;
@@ -253,13 +253,13 @@ export class Operation implements SessionPin {
   noteCommitted(version: number): void {
     const { session } = this.spec;
     // What a sub-counter has taken is seen by whoever sees the home since it has that.
-    if (this.saltSet > 0) session?.applied(this.home, this.saltIndex);
+    if (this.saltSet > 0) session?.applied(this.#home, this.saltIndex);
     else session?.applied(this.partition, version);
   }
 
   /** Starts over at home, with a sequence of that: where it went, it certainly has no effect and never will have. */
   startOver(): void {
-    this.partition = this.home;
+    this.partition = this.#home;
     this.saltIn = 0;
     this.saltSet = 0;
     this.sequences = null;

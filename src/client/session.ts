@@ -31,7 +31,7 @@ type TokenRow = [
 
 /** What a session has seen; `db.session()` makes one. Its token says the same to another process. */
 export class Session {
-  private readonly seen = new Map<number, Seen>();
+  readonly #seen = new Map<number, Seen>();
 
   /**
    * Returns the session that a `token` speaks of.
@@ -40,7 +40,7 @@ export class Session {
   static from(token: string): Session {
     const session = new Session();
     for (const [partition, index, early, overflowed] of readToken(token)) {
-      session.seen.set(partition, {
+      session.#seen.set(partition, {
         index,
         early: early.map(([at, epoch]) => ({ index: at, epoch })),
         overflowed,
@@ -51,7 +51,7 @@ export class Session {
 
   /** All that was seen, as text of letters, digits, `-` and `_`; some 10 characters for each partition that it has used. */
   get token(): string {
-    const rows = [...this.seen].map(([partition, { index, early, overflowed }]): TokenRow => {
+    const rows = [...this.#seen].map(([partition, { index, early, overflowed }]): TokenRow => {
       return [partition, index, early.map((mark) => [mark.index, mark.epoch]), overflowed];
     });
     return Buffer.from(pack([TOKEN_VERSION, rows])).toString('base64url');
@@ -60,8 +60,8 @@ export class Session {
   /** @internal Takes note of a write's receipt. */
   wrote({ partition, index, epoch, durability, conditionFailed }: Receipt): void {
     if (index === 0) return;
-    const seen = this.of(partition);
-    if (durability === 'leader') return this.mark(seen, { index, epoch });
+    const seen = this.#of(partition);
+    if (durability === 'leader') return this.#mark(seen, { index, epoch });
     seen.index = Math.max(seen.index, index);
     // An entry that is committed has all before it of its epoch committed. A refusal's epoch is not that of its entry.
     if (!conditionFailed)
@@ -70,11 +70,11 @@ export class Session {
 
   /** @internal Takes note of a write that is committed, though not acknowledged as it was asked for. */
   applied(partition: number, index: number): void {
-    const seen = this.of(partition);
+    const seen = this.#of(partition);
     seen.index = Math.max(seen.index, index);
   }
 
-  private mark(seen: Seen, mark: SessionMark): void {
+  #mark(seen: Seen, mark: SessionMark): void {
     const known = seen.early.find(({ epoch }) => epoch === mark.epoch);
     if (known !== undefined) known.index = Math.max(known.index, mark.index);
     else if (seen.early.length < SESSION_MARKS_MAX) seen.early.push(mark);
@@ -83,7 +83,7 @@ export class Session {
 
   /** @internal Takes note of what a read has shown. `asked`: what it had to hold, if it was at `session`. */
   read({ partition, seenIndex }: Value, asked: GetOperation | null): void {
-    const seen = this.of(partition);
+    const seen = this.#of(partition);
     seen.index = Math.max(seen.index, seenIndex);
     if (asked === null || seen.early.length === 0) return;
     const held = (mark: SessionMark) =>
@@ -93,7 +93,7 @@ export class Session {
 
   /** @internal Whether writes were acknowledged to it early that it cannot ask for any more. */
   hasForgotten(partition: number): boolean {
-    return this.of(partition).overflowed;
+    return this.#of(partition).overflowed;
   }
 
   /**
@@ -102,7 +102,7 @@ export class Session {
    * @internal
    */
   lost(partition: number, epoch: number, asked: GetOperation | null): void {
-    const seen = this.of(partition);
+    const seen = this.#of(partition);
     // Not a write that was told early: what it has seen as committed is not there any more.
     if (asked !== null && epoch === 0) seen.index = 0;
     const told = asked?.early.find((mark) => mark.epoch === epoch)?.index ?? 0;
@@ -114,16 +114,16 @@ export class Session {
 
   /** @internal Returns the get that asks for a state with all that was seen. */
   get(partition: number): GetOperation {
-    const { index, early } = this.of(partition);
+    const { index, early } = this.#of(partition);
     const marks = early.map((mark) => ({ ...mark }));
     return { level: 'READ_SESSION', sessionIndex: index, early: marks, maxStalenessMs: 0 };
   }
 
-  private of(partition: number): Seen {
-    let seen = this.seen.get(partition);
+  #of(partition: number): Seen {
+    let seen = this.#seen.get(partition);
     if (seen === undefined) {
       seen = { index: 0, early: [], overflowed: false };
-      this.seen.set(partition, seen);
+      this.#seen.set(partition, seen);
     }
     return seen;
   }

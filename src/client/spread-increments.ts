@@ -23,18 +23,18 @@ interface Hint {
 /** The salted counters of one client. Times are monotonic ms. */
 export class SpreadIncrements {
   /** By name of the key, the one that was confirmed longest ago first. */
-  private readonly hints = new Map<string, Hint>();
+  readonly #hints = new Map<string, Hint>();
   /** Sets that are known to be closed, and until when an answer of their home may still name them; the oldest first. */
-  private readonly closed = new Map<number, number>();
+  readonly #closed = new Map<number, number>();
 
   /** Chooses for an increment that was never sent among its home and the sub-counters; `operation.partition` is its home. */
   aim(operation: Operation, now: number, random: () => number): void {
-    if (this.hints.size === 0 || !mayBeSpread(operation)) return;
+    if (this.#hints.size === 0 || !mayBeSpread(operation)) return;
     const name = nameOf(operation);
-    const hint = this.hints.get(name);
+    const hint = this.#hints.get(name);
     if (hint === undefined) return;
     if (now >= hint.until) {
-      this.hints.delete(name);
+      this.#hints.delete(name);
       return;
     }
     if (hint.delta !== 0n && hint.delta !== BigInt(operation.spec.delta)) return;
@@ -46,15 +46,15 @@ export class SpreadIncrements {
   /** Takes note of a receipt. */
   note(operation: Operation, receipt: Receipt, now: number): void {
     if (operation.saltSet > 0 || !mayBeSpread(operation)) return;
-    if (receipt.salts?.set) this.learn(nameOf(operation), receipt.salts, now);
-    else this.hints.delete(nameOf(operation));
+    if (receipt.salts?.set) this.#learn(nameOf(operation), receipt.salts, now);
+    else this.#hints.delete(nameOf(operation));
   }
 
-  private learn(name: string, { partitions, set = 0, delta = 0, index = 0 }: Salts, now: number): void {
-    this.hints.delete(name);
-    if (now < (this.closed.get(set) ?? 0)) return;
-    this.hints.set(name, { partitions, set, delta: BigInt(delta), index, until: now + SALT_HINT_MS });
-    dropOldest(this.hints);
+  #learn(name: string, { partitions, set = 0, delta = 0, index = 0 }: Salts, now: number): void {
+    this.#hints.delete(name);
+    if (now < (this.#closed.get(set) ?? 0)) return;
+    this.#hints.set(name, { partitions, set, delta: BigInt(delta), index, until: now + SALT_HINT_MS });
+    dropOldest(this.#hints);
   }
 
   /** Whether the answer is that of a sub-counter which is closed, and has not taken the increment before. */
@@ -62,10 +62,10 @@ export class SpreadIncrements {
     const { saltSet } = operation;
     if (saltSet === 0 || receipt?.conditionFailed !== true) return false;
     const name = nameOf(operation);
-    if (this.hints.get(name)?.set === saltSet) this.hints.delete(name);
-    this.closed.delete(saltSet);
-    this.closed.set(saltSet, now + SALT_HINT_MS);
-    dropOldest(this.closed);
+    if (this.#hints.get(name)?.set === saltSet) this.#hints.delete(name);
+    this.#closed.delete(saltSet);
+    this.#closed.set(saltSet, now + SALT_HINT_MS);
+    dropOldest(this.#closed);
     return true;
   }
 }

@@ -49,427 +49,428 @@ const FIGURES_MS = 5_000;
 class NodeShell {
   readonly options: NodeOptions;
   readonly log: Log;
-  private readonly connector: Connector = grpcConnector;
-  private readonly findings: Findings;
-  private readonly directory: NodeDirectory;
-  private desk!: DamageDesk;
-  private watch!: ReplicaWatch;
-  private engine!: Engine;
-  private server!: WireServer;
-  private http: HttpServer | null = null;
-  private peers!: PeerLinks;
-  private controllers: ControllerLinks | null = null;
-  private sessions!: Sessions;
-  private watchers!: TopologyWatchers;
+  readonly #connector: Connector = grpcConnector;
+  readonly #findings: Findings;
+  readonly #directory: NodeDirectory;
+  #desk!: DamageDesk;
+  #watch!: ReplicaWatch;
+  #engine!: Engine;
+  #server!: WireServer;
+  #http: HttpServer | null = null;
+  #peers!: PeerLinks;
+  #controllers: ControllerLinks | null = null;
+  #sessions!: Sessions;
+  #watchers!: TopologyWatchers;
   /** Null where nobody can ask for them. */
-  private metrics: NodeMetrics | null = null;
-  private topologyFile!: TopologyFile;
-  private readonly timers: NodeJS.Timeout[] = [];
-  private walFull = false;
-  private spaceLow = false;
-  private draining = false;
-  private stopping: Promise<void> | null = null;
-  private fail!: (error: Error) => void;
+  #metrics: NodeMetrics | null = null;
+  #topologyFile!: TopologyFile;
+  readonly #timers: NodeJS.Timeout[] = [];
+  #walFull = false;
+  #spaceLow = false;
+  #draining = false;
+  #stopping: Promise<void> | null = null;
+  #fail!: (error: Error) => void;
   readonly failed: Promise<Error>;
-  private isSilent = false;
-  private reopen!: (damage: Error) => void;
-  private readonly damaged: Promise<Error>;
+  #isSilent = false;
+  #reopen!: (damage: Error) => void;
+  readonly #damaged: Promise<Error>;
 
   constructor(options: NodeOptions, log: Log, findings: Findings) {
     this.options = options;
     this.log = log;
-    this.findings = findings;
-    this.directory = new NodeDirectory(options, log, findings);
+    this.#findings = findings;
+    this.#directory = new NodeDirectory(options, log, findings);
     this.failed = new Promise((resolve) => {
-      this.fail = resolve;
+      this.#fail = resolve;
     });
-    this.damaged = new Promise((resolve) => {
-      this.reopen = resolve;
+    this.#damaged = new Promise((resolve) => {
+      this.#reopen = resolve;
     });
   }
 
   async start(hopeless: StoreDamage | null): Promise<Opening> {
-    await this.directory.open(hopeless, (damage) => this.metDamage(damage));
-    this.makeEngine();
-    await this.recover();
-    await this.listen().catch(async (error: unknown) => {
-      await this.kill();
+    await this.#directory.open(hopeless, (damage) => this.#metDamage(damage));
+    this.#makeEngine();
+    await this.#recover();
+    await this.#listen().catch(async (error: unknown) => {
+      await this.#kill();
       throw error;
     });
     for (const address of advertisedLoopback(this.options))
       this.log.warn('loopback_advertised', { address, listen: this.options.listen });
-    this.connect();
-    this.options.surroundings?.opened({ engine: this.engine, checkSpace: () => this.checkSpace() });
+    this.#connect();
+    this.options.surroundings?.opened({ engine: this.#engine, checkSpace: () => this.#checkSpace() });
     this.log.info('node_started', {
-      address: this.address,
-      http: this.http?.address,
-      boot: this.format.boot,
-      incarnation: this.format.incarnation,
-      protocol: this.protocolMax,
-      replicas: this.engine.core.replicas.byPartition.size,
-      tables: this.directory.store.checked.tables,
-      table_check_ms: Math.round(this.directory.store.checked.ms),
+      address: this.#address,
+      http: this.#http?.address,
+      boot: this.#format.boot,
+      incarnation: this.#format.incarnation,
+      protocol: this.#protocolMax,
+      replicas: this.#engine.core.replicas.byPartition.size,
+      tables: this.#directory.store.checked.tables,
+      table_check_ms: Math.round(this.#directory.store.checked.ms),
       pid: process.pid,
     });
     return {
       id: this.options.id,
-      address: this.address,
-      clientAddress: this.clientAddress,
-      httpAddress: this.http?.address ?? null,
+      address: this.#address,
+      clientAddress: this.#clientAddress,
+      httpAddress: this.#http?.address ?? null,
       stop: (graceMs = limits.DRAIN_MS) => {
-        this.stopping ??= this.stop(graceMs);
-        return this.stopping;
+        this.#stopping ??= this.#stop(graceMs);
+        return this.#stopping;
       },
       kill: () => {
-        this.stopping ??= this.kill();
-        return this.stopping;
+        this.#stopping ??= this.#kill();
+        return this.#stopping;
       },
       failed: this.failed,
-      listen: this.server.address,
-      hasMended: this.directory.mended.length > 0,
-      damaged: this.damaged,
+      listen: this.#server.address,
+      hasMended: this.#directory.mended.length > 0,
+      damaged: this.#damaged,
     };
   }
 
-  private get format(): Format {
-    return this.directory.format;
+  get #format(): Format {
+    return this.#directory.format;
   }
 
-  private get address(): string {
-    return this.options.advertise ?? this.server.address;
+  get #address(): string {
+    return this.options.advertise ?? this.#server.address;
   }
 
-  private get clientAddress(): string {
-    return this.options.advertiseClient ?? this.address;
+  get #clientAddress(): string {
+    return this.options.advertiseClient ?? this.#address;
   }
 
-  private get protocolMax(): number {
+  get #protocolMax(): number {
     return this.options.protocolMax ?? limits.PROTOCOL_MAX;
   }
 
   // ---------------------------------------------------------------- start
 
-  private makeEngine(): void {
-    const { options, format } = this;
+  #makeEngine(): void {
+    const { options } = this;
+    const format = this.#format;
     const core = new NodeCore(coreOptions(options, format));
     const outputs: EngineOutputs = {
-      sendPeers: (node, messages) => this.peers.send(node, messages),
-      sendController: (part) => this.controllers?.send(part),
-      reply: (connection, replies) => this.sessions.reply(connection, replies),
-      topologyChanged: (change) => this.topologyChanged(change),
+      sendPeers: (node, messages) => this.#peers.send(node, messages),
+      sendController: (part) => this.#controllers?.send(part),
+      reply: (connection, replies) => this.#sessions.reply(connection, replies),
+      topologyChanged: (change) => this.#topologyChanged(change),
       event: (event) => {
         const { level, event: name, ...fields } = event;
         this.log[level](name, fields as Record<string, string | number>);
-        this.metrics?.event(event);
-        if (name === 'replica_damaged' && this.desk.noteDamaged(event))
-          this.metDamage(new Error(String(event.reason)));
+        this.#metrics?.event(event);
+        if (name === 'replica_damaged' && this.#desk.noteDamaged(event))
+          this.#metDamage(new Error(String(event.reason)));
       },
-      failed: (error) => this.failStop(error),
+      failed: (error) => this.#failStop(error),
     };
-    this.engine = new Engine(core, this.directory.store, outputs, options.surroundings?.wall);
-    this.desk = new DamageDesk(this.engine, this.directory, this.findings);
+    this.#engine = new Engine(core, this.#directory.store, outputs, options.surroundings?.wall);
+    this.#desk = new DamageDesk(this.#engine, this.#directory, this.#findings);
     if (options.httpListen !== undefined) {
-      this.metrics = new NodeMetrics(
+      this.#metrics = new NodeMetrics(
         options.id,
-        () => this.figures(),
-        () => this.storage(),
+        () => this.#figures(),
+        () => this.#storage(),
       );
-      this.findings.register(this.metrics.registry, () => this.desk.report());
+      this.#findings.register(this.#metrics.registry, () => this.#desk.report());
     }
-    this.sessions = new Sessions(this.engine, (replies) => this.metrics?.replied(replies));
-    this.watchers = new TopologyWatchers(() => core.topology());
-    this.topologyFile = new TopologyFile(this.directory.disk, (error) =>
+    this.#sessions = new Sessions(this.#engine, (replies) => this.#metrics?.replied(replies));
+    this.#watchers = new TopologyWatchers(() => core.topology());
+    this.#topologyFile = new TopologyFile(this.#directory.disk, (error) =>
       this.log.warn('topology_not_saved', { error }),
     );
   }
 
   /** An end without a good-bye: what was acknowledged is on disk, everything else is for recovery. */
-  private failStop(error: Error): void {
+  #failStop(error: Error): void {
     this.log.fatal('node_failed', { error });
-    this.fallSilent();
-    this.fail(error);
+    this.#fallSilent();
+    this.#fail(error);
   }
 
   /** Nothing more is answered from these files before they have been opened again, which mends them. */
-  private metDamage(damage: Error): void {
-    if (this.isSilent) return;
+  #metDamage(damage: Error): void {
+    if (this.#isSilent) return;
     this.log.warn('node_reopening', { reason: damage.message });
-    this.fallSilent();
-    this.reopen(damage);
+    this.#fallSilent();
+    this.#reopen(damage);
   }
 
-  private fallSilent(): void {
-    this.isSilent = true;
-    this.engine.stop();
-    for (const timer of this.timers) clearInterval(timer);
-    this.controllers?.stop();
-    this.peers?.stop();
+  #fallSilent(): void {
+    this.#isSilent = true;
+    this.#engine.stop();
+    for (const timer of this.#timers) clearInterval(timer);
+    this.#controllers?.stop();
+    this.#peers?.stop();
   }
 
-  private async recover(): Promise<void> {
-    await this.directory.recover(this.engine.core.options, {
-      durable: (lsn) => this.engine.run((core) => core.durable(lsn)),
+  async #recover(): Promise<void> {
+    await this.#directory.recover(this.#engine.core.options, {
+      durable: (lsn) => this.#engine.run((core) => core.durable(lsn)),
       full: (full) => {
-        this.walFull = full;
-        this.tellDiskFull();
+        this.#walFull = full;
+        this.#tellDiskFull();
       },
-      failed: (error) => this.engine.fail(new FailStop('the WAL cannot be made durable', error)),
+      failed: (error) => this.#engine.fail(new FailStop('the WAL cannot be made durable', error)),
     });
-    const { opened, store, topology } = this.directory;
+    const { opened, store, topology } = this.#directory;
     const { wal, replicas, entries, lastLsn } = opened;
-    this.engine.attachWal(wal);
-    this.engine.run((core) => core.restore({ replicas, entries, store, lastLsn, topology }));
+    this.#engine.attachWal(wal);
+    this.#engine.run((core) => core.restore({ replicas, entries, store, lastLsn, topology }));
   }
 
-  private async listen(): Promise<void> {
+  async #listen(): Promise<void> {
     const { options } = this;
-    this.peers = new PeerLinks({
+    this.#peers = new PeerLinks({
       nodeId: options.id,
-      connector: this.connector,
+      connector: this.#connector,
       overrides: options.peers ?? new Map(),
-      hello: (expectedNode) => this.hello(expectedNode),
+      hello: (expectedNode) => this.#hello(expectedNode),
       events: {
-        connected: (node) => this.engine.run((core) => core.peerConnected(node)),
-        speaks: (node, protocol) => this.engine.run((core) => core.peerSpeaks(node, protocol)),
-        messages: (node, messages) => this.engine.run((core) => core.peerMessages(node, messages)),
+        connected: (node) => this.#engine.run((core) => core.peerConnected(node)),
+        speaks: (node, protocol) => this.#engine.run((core) => core.peerSpeaks(node, protocol)),
+        messages: (node, messages) => this.#engine.run((core) => core.peerMessages(node, messages)),
       },
       log: this.log,
     });
     const services = {
-      keyValue: this.sessions.service,
-      topology: this.watchers.service,
-      replication: this.peers.service,
+      keyValue: this.#sessions.service,
+      topology: this.#watchers.service,
+      replication: this.#peers.service,
       admin: adminService(
-        this.engine,
-        this.directory.store,
-        () => this.status(),
-        () => ({ ...this.figures(), storage: this.storage(), damage: this.desk.report() }),
-        (partitions) => this.desk.giveUp(partitions),
+        this.#engine,
+        this.#directory.store,
+        () => this.#status(),
+        () => ({ ...this.#figures(), storage: this.#storage(), damage: this.#desk.report() }),
+        (partitions) => this.#desk.giveUp(partitions),
       ),
     };
-    this.server = await createServer({
+    this.#server = await createServer({
       listen: options.listen,
       insecure: options.insecure ?? false,
-      identity: () => this.identity(),
+      identity: () => this.#identity(),
       services: options.surroundings?.intercept(services) ?? services,
     });
-    this.server.setServing(true);
-    if (options.httpListen === undefined || this.metrics === null) return;
-    this.http = await createHttpServer({
+    this.#server.setServing(true);
+    if (options.httpListen === undefined || this.#metrics === null) return;
+    this.#http = await createHttpServer({
       listen: options.httpListen,
       insecure: options.insecure ?? false,
-      registry: this.metrics.registry,
-      health: () => ({ healthy: !this.draining, ...this.figures() }),
-      pages: { '/hot': async () => hotJson(hotFigures(hotOf(this.engine, 0))) },
+      registry: this.#metrics.registry,
+      health: () => ({ healthy: !this.#draining, ...this.#figures() }),
+      pages: { '/hot': async () => hotJson(hotFigures(hotOf(this.#engine, 0))) },
     });
   }
 
-  private connect(): void {
-    const topology = this.engine.core.topology();
-    if (topology !== null) this.peers.follow(topology.nodes);
-    this.watch = new ReplicaWatch(
-      this.directory.store,
-      () => this.engine.core.replicas.byPartition.values(),
+  #connect(): void {
+    const topology = this.#engine.core.topology();
+    if (topology !== null) this.#peers.follow(topology.nodes);
+    this.#watch = new ReplicaWatch(
+      this.#directory.store,
+      () => this.#engine.core.replicas.byPartition.values(),
       (replica, bytes) => {
         replica.rowsBytes = bytes;
       },
     );
-    this.controllers = new ControllerLinks({
+    this.#controllers = new ControllerLinks({
       routers: this.options.routers,
-      connector: this.connector,
-      hello: () => this.hello(''),
+      connector: this.#connector,
+      hello: () => this.#hello(''),
       log: this.log,
       events: {
         opening: () => ({
           register: {
-            address: this.address,
-            clientAddress: this.clientAddress,
+            address: this.#address,
+            clientAddress: this.#clientAddress,
             zone: this.options.zone ?? '',
             pid: process.pid,
-            admittedBoot: this.format.admittedBoot,
-            runs: this.format.runs,
-            durableLsn: this.format.toldLogEnd(this.directory.opened.wal.durableLsn()),
+            admittedBoot: this.#format.admittedBoot,
+            runs: this.#format.runs,
+            durableLsn: this.#format.toldLogEnd(this.#directory.opened.wal.durableLsn()),
             joins: this.options.joins ?? false,
           },
-          reports: this.engine.core.openingReports(),
-          topology: this.engine.core.topology(),
+          reports: this.#engine.core.openingReports(),
+          topology: this.#engine.core.topology(),
         }),
-        heartbeat: (sequence) => this.heartbeat(sequence),
-        welcomed: (welcome) => this.welcomed(welcome),
-        message: (message) => this.controllerMessage(message),
-        refused: (error) => this.refused(error),
+        heartbeat: (sequence) => this.#heartbeat(sequence),
+        welcomed: (welcome) => this.#welcomed(welcome),
+        message: (message) => this.#controllerMessage(message),
+        refused: (error) => this.#refused(error),
       },
     });
-    this.every(limits.TICK_MS, () => this.engine.tick());
-    this.every(SPACE_CHECK_MS, () => this.checkSpace());
-    this.every(FIGURES_MS, () => void this.watch.look());
+    this.#every(limits.TICK_MS, () => this.#engine.tick());
+    this.#every(SPACE_CHECK_MS, () => this.#checkSpace());
+    this.#every(FIGURES_MS, () => void this.#watch.look());
   }
 
-  private every(periodMs: number, run: () => void): void {
-    this.timers.push(setInterval(() => this.options.surroundings?.isPaused() || run(), periodMs));
+  #every(periodMs: number, run: () => void): void {
+    this.#timers.push(setInterval(() => this.options.surroundings?.isPaused() || run(), periodMs));
   }
 
   // ---------------------------------------------------------------- running
 
-  private hello(expectedNode: string): Hello {
-    const { incarnation, boot, clusterId } = this.format;
+  #hello(expectedNode: string): Hello {
+    const { incarnation, boot, clusterId } = this.#format;
     const own = { role: 'node', nodeId: this.options.id, incarnation, boot, clusterId } as const;
-    return makeHello({ ...own, expectedNode, protocolMax: this.protocolMax });
+    return makeHello({ ...own, expectedNode, protocolMax: this.#protocolMax });
   }
 
-  private identity(): ServerIdentity {
+  #identity(): ServerIdentity {
     return {
-      clusterId: this.format.clusterId,
+      clusterId: this.#format.clusterId,
       role: 'node',
       nodeId: this.options.id,
-      boot: this.format.boot,
-      partitions: this.engine.core.topology()?.partitions ?? 0,
+      boot: this.#format.boot,
+      partitions: this.#engine.core.topology()?.partitions ?? 0,
       keyBytesMax: limits.KEY_BYTES_MAX,
       valueBytesMax: this.options.valueBytesMax ?? limits.VALUE_BYTES_MAX,
-      protocolMax: this.protocolMax,
+      protocolMax: this.#protocolMax,
     };
   }
 
-  private heartbeat(sequence: number): Heartbeat {
-    const { diskBytes, diskFull, draining } = this.status();
-    const durableLsn = this.format.toldLogEnd(this.directory.opened.wal.durableLsn());
-    const { full } = this.engine.core.room;
-    const figures = this.watch.news();
+  #heartbeat(sequence: number): Heartbeat {
+    const { diskBytes, diskFull, draining } = this.#status();
+    const durableLsn = this.#format.toldLogEnd(this.#directory.opened.wal.durableLsn());
+    const { full } = this.#engine.core.room;
+    const figures = this.#watch.news();
     return { sequence, draining, diskBytes, diskFull: diskFull || full, durableLsn, figures };
   }
 
-  private status(): NodeStatus {
-    const diskBytes = this.directory.opened.wal.bytes() + this.directory.store.stats().tableBytes;
-    return { id: this.options.id, diskBytes, diskFull: this.engine.core.diskFull, draining: this.draining };
+  #status(): NodeStatus {
+    const diskBytes = this.#directory.opened.wal.bytes() + this.#directory.store.stats().tableBytes;
+    return { id: this.options.id, diskBytes, diskFull: this.#engine.core.diskFull, draining: this.#draining };
   }
 
-  private figures() {
-    const { core } = this.engine;
+  #figures() {
+    const { core } = this.#engine;
     return {
       ...core.figures(),
-      protocol: this.protocolMax,
-      walBytes: this.directory.opened.wal.bytes(),
-      clearing: this.directory.store.clearing,
-      sessions: this.sessions.count,
-      peers: this.peers.connected,
-      controllerAttached: this.controllers?.attached ?? false,
+      protocol: this.#protocolMax,
+      walBytes: this.#directory.opened.wal.bytes(),
+      clearing: this.#directory.store.clearing,
+      sessions: this.#sessions.count,
+      peers: this.#peers.connected,
+      controllerAttached: this.#controllers?.attached ?? false,
     };
   }
 
-  private storage(): StorageFigures {
+  #storage(): StorageFigures {
     return storageFigures(
-      this.engine.core.clientBytes,
-      this.directory.opened.wal.writtenBytes(),
-      this.directory.store.stats(),
+      this.#engine.core.clientBytes,
+      this.#directory.opened.wal.writtenBytes(),
+      this.#directory.store.stats(),
     );
   }
 
-  private welcomed(welcome: Welcome): boolean {
-    const { clusterId } = this.format;
+  #welcomed(welcome: Welcome): boolean {
+    const { clusterId } = this.#format;
     return clusterId === '' || welcome.clusterId === '' || clusterId === welcome.clusterId;
   }
 
   /** Keeps the list of runs short. It can wait for room; a failed fsync cannot be got over. */
-  private noteAdmission(): void {
+  #noteAdmission(): void {
     try {
-      this.format.admit();
+      this.#format.admit();
     } catch (error) {
-      if (!(error instanceof DiskError) || error.code !== 'ENOSPC') return this.engine.fail(error);
+      if (!(error instanceof DiskError) || error.code !== 'ENOSPC') return this.#engine.fail(error);
       this.log.warn('admission_not_noted', { error });
     }
   }
 
-  private refused(error: RingkeepError): void {
+  #refused(error: RingkeepError): void {
     this.log.error('controller_refused', { error });
-    if (error.code === 'ROLLED_BACK') this.rolledBack(error);
+    if (error.code === 'ROLLED_BACK') this.#rolledBack(error);
   }
 
   /**
    * The directory is an old copy: nothing in it counts any more. It gets another incarnation, in one step, and the process ends;
    * when it starts again its replicas are those of another directory, and kept until others have replaced them.
    */
-  private rolledBack(error: RingkeepError): void {
+  #rolledBack(error: RingkeepError): void {
     try {
-      if (this.desk.hasNobodyToAsk() && !this.format.isLogEndLost) {
+      if (this.#desk.hasNobodyToAsk() && !this.#format.isLogEndLost) {
         // Unless it is only the end of the log that is gone: if it is refused again, it is not.
-        this.format.loseLogEnd();
-        return this.metDamage(error);
+        this.#format.loseLogEnd();
+        return this.#metDamage(error);
       }
-      this.format.renew(randomId());
+      this.#format.renew(randomId());
     } catch (cause) {
       // It will be found out again at the next start.
-      return this.engine.fail(cause);
+      return this.#engine.fail(cause);
     }
-    this.engine.fail(error);
+    this.#engine.fail(error);
   }
 
-  private controllerMessage(message: ControllerMessage): void {
+  #controllerMessage(message: ControllerMessage): void {
     const { topology } = message;
     if (topology !== null && topology.clusterId !== '') {
       try {
-        this.format.setClusterId(topology.clusterId);
+        this.#format.setClusterId(topology.clusterId);
       } catch (error) {
         this.log.error('topology_of_another_cluster', { error: error as Error });
         return;
       }
     }
-    if (topology !== null && this.engine.core.isAdmittedBy(topology)) this.noteAdmission();
-    this.engine.run((core) => {
+    if (topology !== null && this.#engine.core.isAdmittedBy(topology)) this.#noteAdmission();
+    this.#engine.run((core) => {
       if (topology !== null) core.topologyPushed(topology);
       for (const seal of message.seals) core.seal(seal);
       for (const prepare of message.prepares) core.prepare(prepare);
     });
   }
 
-  private topologyChanged(change: Topology): void {
-    this.peers.follow(change.nodes);
-    this.watchers.push(change);
-    const full = this.engine.core.topology();
-    if (full !== null) this.topologyFile.save(full);
+  #topologyChanged(change: Topology): void {
+    this.#peers.follow(change.nodes);
+    this.#watchers.push(change);
+    const full = this.#engine.core.topology();
+    if (full !== null) this.#topologyFile.save(full);
   }
 
-  private checkSpace(): void {
+  #checkSpace(): void {
     const reserve = this.options.diskReserveBytes ?? limits.DISK_RESERVE_BYTES;
-    const free = this.options.surroundings?.isDiskFull() ? 0 : this.directory.disk.freeBytesSync();
-    this.spaceLow = free < reserve;
-    this.tellDiskFull();
-    if (this.controllers?.attached === true) this.desk.makeRoom();
-    const { wal } = this.directory.opened;
-    this.engine.run((core) => {
+    const free = this.options.surroundings?.isDiskFull() ? 0 : this.#directory.disk.freeBytesSync();
+    this.#spaceLow = free < reserve;
+    this.#tellDiskFull();
+    if (this.#controllers?.attached === true) this.#desk.makeRoom();
+    const { wal } = this.#directory.opened;
+    this.#engine.run((core) => {
       core.diskSpace(free);
       core.walSize(wal.bytes(), wal.writtenBytes(), (partition) => wal.firstIndex(partition));
     });
   }
 
-  private tellDiskFull(): void {
-    const full = this.walFull || this.spaceLow;
-    this.engine.run((core) => core.diskFullChanged(full));
+  #tellDiskFull(): void {
+    const full = this.#walFull || this.#spaceLow;
+    this.#engine.run((core) => core.diskFullChanged(full));
   }
 
   // ---------------------------------------------------------------- stop
 
-  private async stop(graceMs: number): Promise<void> {
+  async #stop(graceMs: number): Promise<void> {
     const until = Date.now() + graceMs;
-    if (!this.isSilent) {
-      this.draining = true;
-      this.log.info('node_stopping', { leaders: this.engine.core.leaderCount() });
-      await drain(this.engine, this.controllers!, until);
+    if (!this.#isSilent) {
+      this.#draining = true;
+      this.log.info('node_stopping', { leaders: this.#engine.core.leaderCount() });
+      await drain(this.#engine, this.#controllers!, until);
     }
-    this.server.setServing(false);
-    await this.server.stop(Math.max(0, Math.min(500, until - Date.now())));
-    await this.close();
+    this.#server.setServing(false);
+    await this.#server.stop(Math.max(0, Math.min(500, until - Date.now())));
+    await this.#close();
   }
 
-  private kill(): Promise<void> {
-    this.server?.kill();
-    return this.close();
+  #kill(): Promise<void> {
+    this.#server?.kill();
+    return this.#close();
   }
 
-  private async close(): Promise<void> {
-    this.fallSilent();
-    this.topologyFile.close();
-    await this.http?.stop();
-    await this.directory.close();
+  async #close(): Promise<void> {
+    this.#fallSilent();
+    this.#topologyFile.close();
+    await this.#http?.stop();
+    await this.#directory.close();
     this.log.info('node_stopped');
   }
 }

@@ -56,19 +56,19 @@ const DEVIATION_MIN_MS = HEARTBEAT_MS / 2;
 
 /** Watches nodes. Times are monotonic ms given by the caller. */
 export class FailureDetector {
-  private readonly options: DetectorOptions;
-  private readonly nodes = new Map<string, Watched>();
-  private tickedAt: number | null = null;
+  readonly #options: DetectorOptions;
+  readonly #nodes = new Map<string, Watched>();
+  #tickedAt: number | null = null;
 
   constructor(options: Partial<DetectorOptions> = {}) {
-    this.options = { ...DETECTOR_DEFAULTS, ...options };
-    assert(this.options.window >= 2, 'the detector window holds at least two intervals');
+    this.#options = { ...DETECTOR_DEFAULTS, ...options };
+    assert(this.#options.window >= 2, 'the detector window holds at least two intervals');
   }
 
   /** Starts to watch a node that has not been heard of; no effect on a watched one. */
   watch(now: number, node: string): void {
-    if (this.nodes.has(node)) return;
-    this.nodes.set(node, {
+    if (this.#nodes.has(node)) return;
+    this.#nodes.set(node, {
       connected: false,
       heardAt: null,
       since: now,
@@ -81,7 +81,7 @@ export class FailureDetector {
   /** The node's control stream is up: a sign of life, and the start of a new rhythm. */
   connected(now: number, node: string): void {
     this.watch(now, node);
-    const watched = this.nodes.get(node)!;
+    const watched = this.#nodes.get(node)!;
     watched.connected = true;
     watched.heardAt = now;
     watched.tainted = true;
@@ -89,20 +89,20 @@ export class FailureDetector {
 
   /** The node's control stream is closed. */
   disconnected(now: number, node: string): void {
-    const watched = this.nodes.get(node);
+    const watched = this.#nodes.get(node);
     if (watched === undefined || !watched.connected) return;
     watched.connected = false;
     watched.disconnectedAt = now;
   }
 
   heartbeat(now: number, node: string): void {
-    const watched = this.nodes.get(node);
+    const watched = this.#nodes.get(node);
     if (watched === undefined || !watched.connected) return;
-    const stalled = this.tickedAt !== null && now - this.tickedAt > this.options.stallMs;
+    const stalled = this.#tickedAt !== null && now - this.#tickedAt > this.#options.stallMs;
     if (watched.heardAt !== null && !watched.tainted && !stalled) {
       // A long silence is kept at the floor: one stall must not blunt the detector for a whole window.
-      watched.intervals.push(Math.min(now - watched.heardAt, this.options.floorMs));
-      if (watched.intervals.length > this.options.window) watched.intervals.shift();
+      watched.intervals.push(Math.min(now - watched.heardAt, this.#options.floorMs));
+      if (watched.intervals.length > this.#options.window) watched.intervals.shift();
     }
     watched.heardAt = now;
     watched.tainted = stalled;
@@ -110,10 +110,10 @@ export class FailureDetector {
 
   /** To be called regularly, a few times per heartbeat interval. Forgives everybody the time of our own stall. */
   tick(now: number): void {
-    const gap = this.tickedAt === null ? 0 : now - this.tickedAt;
-    this.tickedAt = now;
-    if (gap <= this.options.stallMs) return;
-    for (const watched of this.nodes.values()) {
+    const gap = this.#tickedAt === null ? 0 : now - this.#tickedAt;
+    this.#tickedAt = now;
+    if (gap <= this.#options.stallMs) return;
+    for (const watched of this.#nodes.values()) {
       watched.since = Math.min(now, watched.since + gap);
       watched.disconnectedAt = Math.min(now, watched.disconnectedAt + gap);
       if (watched.heardAt !== null) watched.heardAt = Math.min(now, watched.heardAt + gap);
@@ -122,21 +122,21 @@ export class FailureDetector {
   }
 
   forget(node: string): void {
-    this.nodes.delete(node);
+    this.#nodes.delete(node);
   }
 
   /** Returns the verdict on a watched node. */
   verdict(now: number, node: string): Verdict {
-    const watched = this.nodes.get(node);
+    const watched = this.#nodes.get(node);
     assert(watched !== undefined, `node ${node} is watched`);
-    const { floorMs, disconnectMs, firstContactMs, phiThreshold } = this.options;
+    const { floorMs, disconnectMs, firstContactMs, phiThreshold } = this.#options;
     if (watched.heardAt === null) {
       const silence = now - watched.since;
       if (silence < firstContactMs) return { alive: true, reason: '', phi: 0 };
       return { alive: false, reason: `not heard of for ${Math.round(silence)} ms`, phi: phiThreshold };
     }
     const silence = Math.max(0, now - watched.heardAt);
-    const phi = this.phi(watched, silence);
+    const phi = this.#phi(watched, silence);
     if (!watched.connected) {
       const gone = now - watched.disconnectedAt;
       if (gone < disconnectMs) return { alive: true, reason: '', phi };
@@ -146,7 +146,7 @@ export class FailureDetector {
     return { alive: false, reason: `no heartbeat for ${Math.round(silence)} ms, phi ${phi.toFixed(1)}`, phi };
   }
 
-  private phi(watched: Watched, silence: number): number {
+  #phi(watched: Watched, silence: number): number {
     const samples = watched.intervals;
     const count = samples.length;
     const mean = count === 0 ? HEARTBEAT_MS : samples.reduce((sum, sample) => sum + sample, 0) / count;

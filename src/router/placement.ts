@@ -63,10 +63,10 @@ class Board {
   /** Below this a node is short of voters. */
   readonly least: readonly number[];
   /** The partitions that a node votes on. */
-  private readonly held: readonly Set<number>[];
-  private readonly ring: Ring;
-  private readonly orders: (Uint16Array | undefined)[];
-  private readonly ranks: (Uint16Array | undefined)[];
+  readonly #held: readonly Set<number>[];
+  readonly #ring: Ring;
+  readonly #orders: (Uint16Array | undefined)[];
+  readonly #ranks: (Uint16Array | undefined)[];
 
   constructor(input: PlacementInput, voters: number[][]) {
     const { nodes, partitions, replicationFactor, loadBound = LOAD_BOUND_DEFAULT } = input;
@@ -74,32 +74,32 @@ class Board {
     assert(nodes.length > 0 && partitions >= 1 && replicationFactor >= 1, 'something to place somewhere');
     this.nodes = nodes;
     this.voters = voters;
-    this.ring = new Ring(nodes, input.vnodes);
-    this.orders = new Array<Uint16Array | undefined>(partitions);
-    this.ranks = new Array<Uint16Array | undefined>(partitions);
+    this.#ring = new Ring(nodes, input.vnodes);
+    this.#orders = new Array<Uint16Array | undefined>(partitions);
+    this.#ranks = new Array<Uint16Array | undefined>(partitions);
     const slots = partitions * Math.min(replicationFactor, nodes.length);
     const weights = nodes.reduce((sum, { weight = 1 }) => sum + weight, 0);
     const shares = nodes.map(({ weight = 1 }) => (slots * weight) / weights);
     this.capacity = shares.map((share) => Math.ceil(loadBound * share));
     this.least = shares.map((share) => Math.floor(share / loadBound));
     this.load = new Uint32Array(nodes.length);
-    this.held = nodes.map(() => new Set());
-    for (const [partition, set] of voters.entries()) for (const node of set) this.count(partition, node);
+    this.#held = nodes.map(() => new Set());
+    for (const [partition, set] of voters.entries()) for (const node of set) this.#count(partition, node);
   }
 
   /** All nodes in the order in which the ring offers them to a partition. */
   order(partition: number): Uint16Array {
-    this.orders[partition] ??= this.ring.walk(partitionToken(partition));
-    return this.orders[partition];
+    this.#orders[partition] ??= this.#ring.walk(partitionToken(partition));
+    return this.#orders[partition];
   }
 
   /** The place of a node in the order of a partition. */
   rank(partition: number, node: number): number {
-    let ranks = this.ranks[partition];
+    let ranks = this.#ranks[partition];
     if (ranks === undefined) {
       ranks = new Uint16Array(this.nodes.length);
       for (const [place, id] of this.order(partition).entries()) ranks[id] = place;
-      this.ranks[partition] = ranks;
+      this.#ranks[partition] = ranks;
     }
     return ranks[node]!;
   }
@@ -117,7 +117,7 @@ class Board {
   }
 
   partitionsOf(node: number): ReadonlySet<number> {
-    return this.held[node]!;
+    return this.#held[node]!;
   }
 
   zone(node: number): string {
@@ -138,30 +138,30 @@ class Board {
 
   add(partition: number, node: number): void {
     this.voters[partition]!.push(node);
-    this.count(partition, node);
+    this.#count(partition, node);
   }
 
   remove(partition: number, node: number): void {
     const voters = this.voters[partition]!;
     voters.splice(voters.indexOf(node), 1);
-    this.discount(partition, node);
+    this.#discount(partition, node);
   }
 
   replace(partition: number, from: number, to: number): void {
     const voters = this.voters[partition]!;
     voters[voters.indexOf(from)] = to;
-    this.discount(partition, from);
-    this.count(partition, to);
+    this.#discount(partition, from);
+    this.#count(partition, to);
   }
 
-  private count(partition: number, node: number): void {
+  #count(partition: number, node: number): void {
     this.load[node]! += 1;
-    this.held[node]!.add(partition);
+    this.#held[node]!.add(partition);
   }
 
-  private discount(partition: number, node: number): void {
+  #discount(partition: number, node: number): void {
     this.load[node]! -= 1;
-    this.held[node]!.delete(partition);
+    this.#held[node]!.delete(partition);
   }
 
   /** The next voter for a partition that has `chosen`: least used zone first, then room, then ring order. -1: no node is left. */
@@ -174,7 +174,7 @@ class Board {
     for (const node of this.order(partition)) {
       if (chosen.includes(node)) continue;
       const used = use.get(this.zone(node)) ?? 0;
-      if (used > bestUse || (used === bestUse && !this.isBetter(node, best))) continue;
+      if (used > bestUse || (used === bestUse && !this.#isBetter(node, best))) continue;
       best = node;
       bestUse = used;
     }
@@ -182,7 +182,7 @@ class Board {
   }
 
   /** Of two in zones that are used alike, `other` first in the ring's order: one with room, else the emptiest. */
-  private isBetter(node: number, other: number): boolean {
+  #isBetter(node: number, other: number): boolean {
     if (this.hasRoom(other)) return false;
     return this.hasRoom(node) || this.fill(node) < this.fill(other);
   }
@@ -281,48 +281,48 @@ export function placePartitions(input: PlacementInput): Placement {
 class Planner {
   readonly moves: VoterMove[] = [];
   readonly stuck: StuckVoter[] = [];
-  private readonly board: Board;
-  private readonly ids: readonly string[];
-  private readonly count: number;
+  readonly #board: Board;
+  readonly #ids: readonly string[];
+  readonly #count: number;
 
   constructor(current: readonly (readonly string[])[], input: PlacementInput) {
     const places = new Map(input.nodes.map(({ id }, place) => [id, place]));
     const kept = current.map((voters) => voters.map((id) => places.get(id)).filter((at) => at !== undefined));
-    this.board = new Board(input, kept);
-    this.ids = input.nodes.map(({ id }) => id);
-    this.count = votersOf(input);
+    this.#board = new Board(input, kept);
+    this.#ids = input.nodes.map(({ id }) => id);
+    this.#count = votersOf(input);
     for (const [partition, voters] of current.entries()) {
       const gone = voters.filter((id) => !places.has(id));
-      this.suit(partition, gone, input.replicationFactor);
-      this.spread(partition);
+      this.#suit(partition, gone, input.replicationFactor);
+      this.#spread(partition);
     }
-    level(this.board, (partition, from, to) => this.move(partition, this.ids[from]!, this.ids[to]!));
+    level(this.#board, (partition, from, to) => this.#move(partition, this.#ids[from]!, this.#ids[to]!));
   }
 
-  private move(partition: number, from: string | null, to: string | null): void {
+  #move(partition: number, from: string | null, to: string | null): void {
     this.moves.push({ partition, from, to });
   }
 
   /** Voters whose nodes are gone, too few voters, too many. */
-  private suit(partition: number, gone: readonly string[], wanted: number): void {
-    const { board } = this;
-    const added = fillUp(board, partition, this.count);
+  #suit(partition: number, gone: readonly string[], wanted: number): void {
+    const board = this.#board;
+    const added = fillUp(board, partition, this.#count);
     // Of those that should go, as many as can be spared; where there are too few nodes, the others stay: nobody is there to take over.
     const spared = Math.max(0, board.voters[partition]!.length + gone.length - wanted);
     const open = gone.slice(0, spared);
-    for (const node of added) this.move(partition, open.shift() ?? null, this.ids[node]!);
-    for (const node of open) this.move(partition, node, null);
+    for (const node of added) this.#move(partition, open.shift() ?? null, this.#ids[node]!);
+    for (const node of open) this.#move(partition, node, null);
     for (const node of gone.slice(spared)) this.stuck.push({ partition, node });
     while (board.voters[partition]!.length > wanted) {
       const node = board.leastNeeded(partition);
       board.remove(partition, node);
-      this.move(partition, this.ids[node]!, null);
+      this.#move(partition, this.#ids[node]!, null);
     }
   }
 
   /** Moves voters that share a zone although another has none. */
-  private spread(partition: number): void {
-    const { board } = this;
+  #spread(partition: number): void {
+    const board = this.#board;
     for (;;) {
       const voters = board.voters[partition]!;
       const zones = board.zoneCount(voters);
@@ -332,7 +332,7 @@ class Planner {
       const to = board.next(partition, others);
       if (to === crowded || board.zoneCount([...others, to]) <= zones) return;
       board.replace(partition, crowded, to);
-      this.move(partition, this.ids[crowded]!, this.ids[to]!);
+      this.#move(partition, this.#ids[crowded]!, this.#ids[to]!);
     }
   }
 }

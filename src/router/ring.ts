@@ -31,12 +31,12 @@ export function partitionToken(partition: number): bigint {
 
 /** The sorted vnodes of all nodes. */
 export class Ring {
-  private readonly tokens: BigUint64Array;
+  readonly #tokens: BigUint64Array;
   /** Of each token, the place of its node in the list. */
-  private readonly owners: Uint16Array;
-  private readonly nodeCount: number;
+  readonly #owners: Uint16Array;
+  readonly #nodeCount: number;
   /** Scratch of a walk. */
-  private readonly met: Uint8Array;
+  readonly #met: Uint8Array;
 
   constructor(nodes: readonly RingNode[], vnodes: number = VNODES_DEFAULT) {
     assert(Number.isInteger(vnodes) && vnodes >= 1, 'at least one vnode');
@@ -52,10 +52,10 @@ export class Ring {
       if (a.token !== b.token) return a.token < b.token ? -1 : 1;
       return nodes[a.owner]!.id < nodes[b.owner]!.id ? -1 : 1;
     });
-    this.tokens = BigUint64Array.from(points, (point) => point.token);
-    this.owners = Uint16Array.from(points, (point) => point.owner);
-    this.met = new Uint8Array(nodes.length);
-    this.nodeCount = nodes.length;
+    this.#tokens = BigUint64Array.from(points, (point) => point.token);
+    this.#owners = Uint16Array.from(points, (point) => point.owner);
+    this.#met = new Uint8Array(nodes.length);
+    this.#nodeCount = nodes.length;
   }
 
   /**
@@ -63,11 +63,12 @@ export class Ring {
    * the list that the ring was made of.
    */
   walk(token: bigint): Uint16Array {
-    const { owners, met } = this;
-    const order = new Uint16Array(this.nodeCount);
+    const owners = this.#owners;
+    const met = this.#met;
+    const order = new Uint16Array(this.#nodeCount);
     met.fill(0);
     let found = 0;
-    for (let at = this.firstAtOrAfter(token); found < order.length; at += 1) {
+    for (let at = this.#firstAtOrAfter(token); found < order.length; at += 1) {
       const owner = owners[at % owners.length]!;
       if (met[owner] === 1) continue;
       met[owner] = 1;
@@ -76,12 +77,12 @@ export class Ring {
     return order;
   }
 
-  private firstAtOrAfter(token: bigint): number {
+  #firstAtOrAfter(token: bigint): number {
     let low = 0;
-    let high = this.tokens.length;
+    let high = this.#tokens.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if (this.tokens[middle]! < token) low = middle + 1;
+      if (this.#tokens[middle]! < token) low = middle + 1;
       else high = middle;
     }
     return low;

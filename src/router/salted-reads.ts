@@ -21,11 +21,11 @@ export interface SaltedSurroundings {
 
 /** The salted keys that a router knows. */
 export class SaltedReads {
-  private readonly around: SaltedSurroundings;
-  private readonly hints = new SaltHints();
+  readonly #around: SaltedSurroundings;
+  readonly #hints = new SaltHints();
 
   constructor(around: SaltedSurroundings) {
-    this.around = around;
+    this.#around = around;
   }
 
   /** Chooses among home and copies for a get that may be sent for the first time; null: it goes home, like any other request. */
@@ -34,10 +34,10 @@ export class SaltedReads {
     if (!request.get) return null;
     request.saltIn = 0;
     // What has failed once goes where the answer certainly is.
-    if (this.hints.size === 0 || attempts > 0 || request.attempt > 1 || !isLinearizableGet(forward))
+    if (this.#hints.size === 0 || attempts > 0 || request.attempt > 1 || !isLinearizableGet(forward))
       return null;
-    const { clock, routing, openLink, counters } = this.around;
-    const copies = this.hints.of(sharedKey!, clock.now());
+    const { clock, routing, openLink, counters } = this.#around;
+    const copies = this.#hints.of(sharedKey!, clock.now());
     if (copies.length === 0) return null;
     const linkOf = (at: number): NodeLink | null => {
       const node = routing.leader(at)?.node ?? '';
@@ -61,20 +61,20 @@ export class SaltedReads {
     const { request, sharedKey } = forward;
     if (!isLinearizableGet(forward)) return true;
     const { value } = reply;
-    const now = this.around.clock.now();
+    const now = this.#around.clock.now();
     if (request.saltIn) {
-      if (value) value.salts = { partitions: [...this.hints.of(sharedKey!, now)] };
+      if (value) value.salts = { partitions: [...this.#hints.of(sharedKey!, now)] };
       return !isHomeward(reply.failure?.code ?? '');
     }
-    if (value && (this.hints.size > 0 || value.salts))
-      this.hints.note(sharedKey!, value.salts?.partitions ?? [], now);
+    if (value && (this.#hints.size > 0 || value.salts))
+      this.#hints.note(sharedKey!, value.salts?.partitions ?? [], now);
     return true;
   }
 
   /** The copy that a get was sent to does not answer it. */
   missed(forward: Forward): void {
-    this.hints.strike(forward.sharedKey!, askedPartition(forward));
-    this.around.counters.saltedReadsHome += weightOf(forward);
+    this.#hints.strike(forward.sharedKey!, askedPartition(forward));
+    this.#around.counters.saltedReadsHome += weightOf(forward);
   }
 }
 

@@ -25,13 +25,13 @@ export function sharedKey({ get, keyspace, key, attempt }: Request): string | nu
 
 /** The gets that are under way and those that wait, by key. */
 export class SingleFlight {
-  private readonly keys = new Map<string, Key>();
+  readonly #keys = new Map<string, Key>();
 
   /** Returns whether a get goes now; otherwise it waits, in the state `joined`. */
   admit(forward: Forward): boolean {
     if (forward.sharedKey === null) return true;
-    const key = this.keys.get(forward.sharedKey);
-    if (key === undefined) this.keys.set(forward.sharedKey, { active: 1, waiting: [] });
+    const key = this.#keys.get(forward.sharedKey);
+    if (key === undefined) this.#keys.set(forward.sharedKey, { active: 1, waiting: [] });
     else if (key.active < FLIGHTS_MAX) key.active += 1;
     else {
       key.waiting.push(forward);
@@ -46,12 +46,12 @@ export class SingleFlight {
     if (!forward.active) return [];
     forward.active = false;
     const name = forward.sharedKey!;
-    const key = this.keys.get(name)!;
+    const key = this.#keys.get(name)!;
     const riders = key.waiting.filter(({ state }) => state === 'joined');
     key.waiting = [];
     if (riders.length === 0) {
       key.active -= 1;
-      if (key.active === 0) this.keys.delete(name);
+      if (key.active === 0) this.#keys.delete(name);
     }
     return riders;
   }
@@ -60,14 +60,14 @@ export class SingleFlight {
 /** Several gets on their way as one, which is nobody's own: it ends for all who still wait. */
 export class Flight implements ForwardOwner {
   forward: Forward;
-  private readonly riders: readonly Forward[];
-  private readonly end: (rider: Forward, reply: Reply) => void;
+  readonly #riders: readonly Forward[];
+  readonly #end: (rider: Forward, reply: Reply) => void;
 
   /** `riders`: two or more, of one key and level. `end` answers one of them. */
   constructor(riders: readonly Forward[], now: number, end: (rider: Forward, reply: Reply) => void) {
     const [first] = riders as [Forward];
-    this.riders = riders;
-    this.end = end;
+    this.#riders = riders;
+    this.#end = end;
     const timeLeftMs = Math.max(...riders.map(({ deadline }) => deadline)) - now;
     const request = { ...first.request, id: 0, timeLeftMs, sharedReads: riders.length - 1 };
     this.forward = createForward(this, request, first.partition, now);
@@ -81,6 +81,6 @@ export class Flight implements ForwardOwner {
   }
 
   answer(_forward: Forward, reply: Reply): void {
-    for (const rider of this.riders) if (rider.state === 'joined') this.end(rider, { ...reply });
+    for (const rider of this.#riders) if (rider.state === 'joined') this.#end(rider, { ...reply });
   }
 }

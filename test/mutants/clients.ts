@@ -67,7 +67,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     name: 'a deposed leader reports not applied for what it had appended',
     breaks: ['G5', 11],
     edits: [
-      { in: 'WritePath.end', read: 'fail', to: "(handle) => this.refuse(handle, 'INTERNAL', 'deposed')" },
+      { in: 'WritePath.end', read: 'fail', to: "(handle) => this.#refuse(handle, 'INTERNAL', 'deposed')" },
     ],
     simulation: 'splits',
     reason: /invariant 11: .* was told not_applied/,

@@ -32,7 +32,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
       {
         in: 'SnapshotReceiver.look',
         call: 'Sessions.decode',
-        to: '{ ...$, sessions: new Sessions(this.replica.sessionLimits) }',
+        to: '{ ...$, sessions: new Sessions(this.#replica.sessionLimits) }',
       },
     ],
     simulation: 'repairs',
@@ -41,7 +41,9 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     name: 'the deduplication table is lost at a restart',
     breaks: ['G4', 11],
-    edits: [{ in: 'ReplicaSet.restore', call: 'readState', to: '{ ...$, sessions: this.blank().sessions }' }],
+    edits: [
+      { in: 'ReplicaSet.restore', call: 'readState', to: '{ ...$, sessions: this.#blank().sessions }' },
+    ],
     simulation: 'crashes',
     reason: /at \d+ has|invariant 6|invariant 11/,
   },

@@ -54,27 +54,28 @@ export async function clockOffsetMs(node: ClusterProcess): Promise<number> {
 
 /** The clock of one process. */
 class FakeClock {
-  private readonly node: ClusterProcess;
-  private readonly path: string;
-  private leave = (): void => {};
+  readonly #node: ClusterProcess;
+  readonly #path: string;
+  #leave = (): void => {};
 
   constructor(node: ClusterProcess) {
-    this.node = node;
-    this.path = `${node.data}-clock`;
+    this.#node = node;
+    this.#path = `${node.data}-clock`;
   }
 
   /** As libfaketime has it: `+300`, `-60 x2`. */
   async set(what: string): Promise<void> {
     // It is read at any moment.
-    await writeFile(`${this.path}.new`, `${what}\n`);
-    await rename(`${this.path}.new`, this.path);
+    await writeFile(`${this.#path}.new`, `${what}\n`);
+    await rename(`${this.#path}.new`, this.#path);
   }
 
   /** Starts the node again under this clock; it reads `what` from its first moment on. */
   async install(what: string): Promise<void> {
     await this.set(what);
-    const { node, path } = this;
-    this.leave = node.surround(({ file, args, env }) => {
+    const node = this.#node;
+    const path = this.#path;
+    this.#leave = node.surround(({ file, args, env }) => {
       const clock = {
         LD_PRELOAD: findLibrary()!,
         FAKETIME_TIMESTAMP_FILE: path,
@@ -90,10 +91,10 @@ class FakeClock {
 
   /** The clock is right again; the next life of the process has none of this. */
   async remove(): Promise<void> {
-    this.leave();
+    this.#leave();
     // Without a rate it would keep the one that it has.
-    if (this.node.running) await this.set('+0 x1');
-    else await rm(this.path, { force: true });
+    if (this.#node.running) await this.set('+0 x1');
+    else await rm(this.#path, { force: true });
   }
 }
 

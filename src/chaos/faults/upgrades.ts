@@ -27,76 +27,76 @@ async function start(process: ClusterProcess): Promise<void> {
 
 /** The way of a cluster to an earlier version and back. */
 class RollingUpgrade {
-  private readonly cluster: ProcessCluster;
+  readonly #cluster: ProcessCluster;
   /** Processes that start with the earlier version, and what ends that. */
-  private readonly held = new Map<ClusterProcess, () => void>();
-  private readonly pids = new Map<string, number[]>();
-  private ended = false;
+  readonly #held = new Map<ClusterProcess, () => void>();
+  readonly #pids = new Map<string, number[]>();
+  #ended = false;
 
   constructor(cluster: ProcessCluster) {
-    this.cluster = cluster;
-    for (const { name, pid } of cluster.processes) this.pids.set(name, [pid]);
+    this.#cluster = cluster;
+    for (const { name, pid } of cluster.processes) this.#pids.set(name, [pid]);
   }
 
   /** Goes there and back, or as far as it comes; resolves with what has shown it. */
   async run(holdMs: number): Promise<string> {
-    const { router, nodes } = this.cluster;
+    const { router, nodes } = this.#cluster;
     try {
-      for (const process of [router, ...nodes]) await this.move(process, EARLIER);
+      for (const process of [router, ...nodes]) await this.#move(process, EARLIER);
       await delay(holdMs);
-      for (const process of [...nodes, router]) await this.move(process, PROTOCOL_MAX);
+      for (const process of [...nodes, router]) await this.#move(process, PROTOCOL_MAX);
     } catch (error) {
-      const moved = [...this.pids].filter(([, pids]) => pids.length > 1).map(([name]) => name);
+      const moved = [...this.#pids].filter(([, pids]) => pids.length > 1).map(([name]) => name);
       if (!(error instanceof RingkeepError) || error.code !== 'NOT_READY' || moved.length === 0) throw error;
       return `${EARLIER} was spoken by ${moved.join(', ')}; then: ${error.message}`;
     }
-    const lives = [...this.pids].map(([name, pids]) => `${name} ${pids.join(' ')}`).join(', ');
+    const lives = [...this.#pids].map(([name, pids]) => `${name} ${pids.join(' ')}`).join(', ');
     return `each has spoken ${EARLIER}, and ${PROTOCOL_MAX} again: ${lives}`;
   }
 
-  private async move(process: ClusterProcess, protocol: number): Promise<void> {
-    if (this.ended) throw new RingkeepError('CANCELLED', 'the upgrade was ended');
-    await this.restart(process, protocol);
-    this.pids.get(process.name)?.push(process.pid);
-    await this.cluster.whenHealthy(STEP_MS);
+  async #move(process: ClusterProcess, protocol: number): Promise<void> {
+    if (this.#ended) throw new RingkeepError('CANCELLED', 'the upgrade was ended');
+    await this.#restart(process, protocol);
+    this.#pids.get(process.name)?.push(process.pid);
+    await this.#cluster.whenHealthy(STEP_MS);
   }
 
   /** Starts a process again in good order, and waits until it says that it speaks this version. */
-  private async restart(process: ClusterProcess, protocol: number): Promise<void> {
-    this.release(process);
+  async #restart(process: ClusterProcess, protocol: number): Promise<void> {
+    this.#release(process);
     if (protocol < PROTOCOL_MAX) {
       const flag = ['--protocol-max', `${protocol}`];
       const leave = process.surround((launch) => ({ ...launch, args: [...launch.args, ...flag] }));
-      this.held.set(process, leave);
+      this.#held.set(process, leave);
     }
     await process.end();
     await start(process);
     await eventually(
       `${process.name} to speak ${protocol}`,
       async (missing) => {
-        const found = await this.cluster.protocolOf(process).catch((error: unknown) => String(error));
+        const found = await this.#cluster.protocolOf(process).catch((error: unknown) => String(error));
         return found === protocol ? true : missing(`${found}`);
       },
       CONFIRM_MS,
     );
   }
 
-  private release(process: ClusterProcess): void {
-    this.held.get(process)?.();
-    this.held.delete(process);
+  #release(process: ClusterProcess): void {
+    this.#held.get(process)?.();
+    this.#held.delete(process);
   }
 
   /** Lets it go no further, and brings whatever is not at the present version there. */
   async undo(lane: Promise<unknown>): Promise<void> {
-    this.ended = true;
+    this.#ended = true;
     await lane.catch(() => {});
-    const { router, nodes } = this.cluster;
-    const left = [...nodes, router].filter((process) => this.held.has(process));
+    const { router, nodes } = this.#cluster;
+    const left = [...nodes, router].filter((process) => this.#held.has(process));
     // Whatever starts one of them from here on, as its own fault is undone, starts it so.
-    for (const process of left) this.release(process);
+    for (const process of left) this.#release(process);
     for (const process of left) {
-      await this.restart(process, PROTOCOL_MAX).catch(() => {});
-      await this.cluster.whenHealthy(STEP_MS).catch(() => {});
+      await this.#restart(process, PROTOCOL_MAX).catch(() => {});
+      await this.#cluster.whenHealthy(STEP_MS).catch(() => {});
     }
   }
 }

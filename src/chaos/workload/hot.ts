@@ -21,28 +21,28 @@ const POLL_MS = 200;
 export class HotKeys implements Workload {
   readonly name = 'hot keys';
   readonly text = 'what copies of hot keys answer is linearizable, while they are made, dropped and cut off';
-  private keys: string[] = [];
+  #keys: string[] = [];
 
   start(bench: Workbench): void {
     const { paceMs } = bench.options;
-    this.keys = bench.keysOf('hot', 1).slice(0, KEYS);
+    this.#keys = bench.keysOf('hot', 1).slice(0, KEYS);
     for (let lane = 0; lane < READERS; lane += 1)
-      bench.lane(() => bench.client(lane).get(bench.pick(this.keys)), paceMs / 2);
-    for (const [lane, key] of this.keys.entries())
-      bench.lane(() => this.write(bench, lane, key), paceMs * WRITE_PACES);
-    bench.lane(() => this.salt(bench), paceMs * SALT_PACES);
+      bench.lane(() => bench.client(lane).get(bench.pick(this.#keys)), paceMs / 2);
+    for (const [lane, key] of this.#keys.entries())
+      bench.lane(() => this.#write(bench, lane, key), paceMs * WRITE_PACES);
+    bench.lane(() => this.#salt(bench), paceMs * SALT_PACES);
   }
 
-  private async write(bench: Workbench, lane: number, key: string): Promise<void> {
+  async #write(bench: Workbench, lane: number, key: string): Promise<void> {
     await bench.client(lane).put(key, bench.value());
     // By another client, which may be sent to a copy.
     await bench.client(lane + 1).get(key);
   }
 
-  private async salt(bench: Workbench): Promise<void> {
+  async #salt(bench: Workbench): Promise<void> {
     const { random } = bench.options;
     const admin = bench.admin(random.integer(bench.options.clients));
-    const key = bench.pick(this.keys);
+    const key = bench.pick(this.#keys);
     if (bench.chance(0.2)) await admin.unsalt(key, bench.space);
     else await admin.salt(key, { ...bench.space, copies: 1 + random.integer(COPIES_MAX) });
   }
@@ -50,27 +50,27 @@ export class HotKeys implements Workload {
   async verify(bench: Workbench): Promise<void> {
     const { clients } = bench.options;
     try {
-      for (const key of this.keys) await bench.admin(0).salt(key, { ...bench.space, copies: 1 });
+      for (const key of this.#keys) await bench.admin(0).salt(key, { ...bench.space, copies: 1 });
     } catch (error) {
       // A cluster of one node has nowhere to put a copy.
       if (!(error instanceof RingkeepError) || error.code !== 'UNAVAILABLE') throw error;
       return;
     }
-    const missing = await this.withoutCopies(bench);
+    const missing = await this.#withoutCopies(bench);
     for (const key of missing)
       bench.breach('recovery', key, `has no copy ${HELD_MS / 1_000} s after the last fault`);
-    for (const key of this.keys) {
+    for (const key of this.#keys) {
       const reads = Array.from({ length: clients * 4 }, (_, at) =>
         bench.client(at).get(key, { timeoutMs: VERIFY_MS }),
       );
       await Promise.all(reads);
     }
-    bench.held('G2', this.keys.length);
-    for (const key of this.keys) await bench.admin(0).unsalt(key, bench.space);
+    bench.held('G2', this.#keys.length);
+    for (const key of this.#keys) await bench.admin(0).unsalt(key, bench.space);
   }
 
   /** Waits until every key has the copies that it is to have. Returns those that do not get them. */
-  private async withoutCopies(bench: Workbench): Promise<string[]> {
+  async #withoutCopies(bench: Workbench): Promise<string[]> {
     const until = performance.now() + HELD_MS;
     for (;;) {
       const { salts } = await bench.admin(0).hot();
@@ -78,7 +78,7 @@ export class HotKeys implements Workload {
         const isHere = keyspace === bench.options.keyspace;
         return isHere && copies.length > 0 && copies.every((copy) => copy.held);
       });
-      const missing = this.keys.filter(
+      const missing = this.#keys.filter(
         (key) => !held.some((salt) => Buffer.from(salt.key).equals(Buffer.from(key))),
       );
       if (missing.length === 0 || performance.now() > until) return missing;

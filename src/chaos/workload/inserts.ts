@@ -24,54 +24,54 @@ const LOOK_AGAIN_MS = 500;
 export class Inserts implements Workload {
   readonly name = 'inserts';
   readonly text = 'what was acknowledged is there at the end, what was not applied is not';
-  private count = 0;
+  #count = 0;
   /** With the version that was told, 0: none was. */
-  private readonly acknowledged = new Map<string, number>();
-  private readonly refused: string[] = [];
+  readonly #acknowledged = new Map<string, number>();
+  readonly #refused: string[] = [];
 
   start(bench: Workbench): void {
-    for (let lane = 0; lane < LANES; lane += 1) bench.lane(() => this.step(bench, lane));
-    for (let lane = 0; lane < HASTY_LANES; lane += 1) bench.lane(() => this.hastyStep(bench, lane));
+    for (let lane = 0; lane < LANES; lane += 1) bench.lane(() => this.#step(bench, lane));
+    for (let lane = 0; lane < HASTY_LANES; lane += 1) bench.lane(() => this.#hastyStep(bench, lane));
   }
 
-  private step(bench: Workbench, lane: number): Promise<void> {
-    this.count += 1;
-    return this.insert(bench, lane, `insert-${this.count}`, bench.chance(0.1) ? { ack: 'all' } : {});
+  #step(bench: Workbench, lane: number): Promise<void> {
+    this.#count += 1;
+    return this.#insert(bench, lane, `insert-${this.#count}`, bench.chance(0.1) ? { ack: 'all' } : {});
   }
 
-  private hastyStep(bench: Workbench, lane: number): Promise<void> {
-    this.count += 1;
+  #hastyStep(bench: Workbench, lane: number): Promise<void> {
+    this.#count += 1;
     const [least, most] = HASTY_MS;
     const timeoutMs = least + bench.options.random.integer(most - least);
-    return this.insert(bench, lane, `${HASTY}${this.count}`, { timeoutMs });
+    return this.#insert(bench, lane, `${HASTY}${this.#count}`, { timeoutMs });
   }
 
-  private async insert(bench: Workbench, lane: number, key: string, options: PutOptions): Promise<void> {
+  async #insert(bench: Workbench, lane: number, key: string, options: PutOptions): Promise<void> {
     try {
       const { version } = await bench.client(lane).put(key, key, options);
-      this.acknowledged.set(key, version);
+      this.#acknowledged.set(key, version);
     } catch (error) {
       if (!(error instanceof RingkeepError)) throw error;
-      if (error.outcome === 'applied') this.acknowledged.set(key, 0);
-      if (error.outcome === 'not_applied') this.refused.push(key);
+      if (error.outcome === 'applied') this.#acknowledged.set(key, 0);
+      if (error.outcome === 'not_applied') this.#refused.push(key);
     }
   }
 
   async verify(bench: Workbench): Promise<void> {
-    await this.look(bench, [...this.acknowledged.keys()], (key, value) => {
+    await this.#look(bench, [...this.#acknowledged.keys()], (key, value) => {
       if (value === key) return;
       if (value === undefined) bench.breach('G1', key, 'was acknowledged and is gone');
       else bench.breach('G8', key, `holds ${JSON.stringify(value)}, which nobody wrote`);
     });
-    await this.look(bench, this.refused, (key, value) => {
+    await this.#look(bench, this.#refused, (key, value) => {
       if (value !== undefined) bench.breach('G5', key, 'was reported not_applied and is there');
     });
-    await this.lookEverywhere(bench);
-    bench.held('G1', this.acknowledged.size);
-    bench.held('G5', this.refused.length);
+    await this.#lookEverywhere(bench);
+    bench.held('G1', this.#acknowledged.size);
+    bench.held('G5', this.#refused.length);
   }
 
-  private async look(
+  async #look(
     bench: Workbench,
     keys: readonly string[],
     judge: (key: string, value: unknown) => void,
@@ -84,8 +84,8 @@ export class Inserts implements Workload {
   }
 
   /** A linearizable read shows what the leader holds: here every replica shows its own bytes. */
-  private async lookEverywhere(bench: Workbench): Promise<void> {
-    const entries = [...this.acknowledged].slice(-EVERYWHERE_MAX);
+  async #lookEverywhere(bench: Workbench): Promise<void> {
+    const entries = [...this.#acknowledged].slice(-EVERYWHERE_MAX);
     const { nodes, keyspace } = bench.options;
     const answers = await heldBy(
       nodes,
@@ -111,11 +111,11 @@ export class Bank implements Workload {
   readonly text = 'transfers inside one hash tag are never seen half: the accounts always add up';
 
   start(bench: Workbench): void {
-    for (let lane = 0; lane < 2; lane += 1) bench.lane(() => this.transfer(bench, lane));
-    bench.lane(() => this.addUp(bench, 1), bench.options.paceMs * 4);
+    for (let lane = 0; lane < 2; lane += 1) bench.lane(() => this.#transfer(bench, lane));
+    bench.lane(() => this.#addUp(bench, 1), bench.options.paceMs * 4);
   }
 
-  private async transfer(bench: Workbench, lane: number): Promise<void> {
+  async #transfer(bench: Workbench, lane: number): Promise<void> {
     const from = bench.pick(ACCOUNTS);
     const to = bench.pick(ACCOUNTS.filter((name) => name !== from));
     const amount = 1 + bench.options.random.integer(9);
@@ -126,7 +126,7 @@ export class Bank implements Workload {
   }
 
   /** Reads all accounts at one moment. */
-  private async addUp(bench: Workbench, lane: number, timeoutMs?: number): Promise<void> {
+  async #addUp(bench: Workbench, lane: number, timeoutMs?: number): Promise<void> {
     const look = ACCOUNTS.map((key) => ({ type: 'increment' as const, key, delta: 0 }));
     const options = timeoutMs === undefined ? {} : { timeoutMs };
     const { results } = await bench.client(lane).batch(look, options);
@@ -136,7 +136,7 @@ export class Bank implements Workload {
   }
 
   verify(bench: Workbench): Promise<void> {
-    return this.addUp(bench, 0, VERIFY_MS);
+    return this.#addUp(bench, 0, VERIFY_MS);
   }
 }
 
@@ -146,42 +146,42 @@ export class EarlyWrites implements Workload {
   readonly text = 'a write acknowledged at leader is lost in a failover only, and the loss is counted';
   /** Keys that were acknowledged and are gone. */
   readonly lost: string[] = [];
-  private acknowledged = 0;
-  private count = 0;
+  #acknowledged = 0;
+  #count = 0;
   /** Acknowledged, and not looked at yet. */
-  private readonly open: string[] = [];
-  private readonly seen: string[] = [];
+  readonly #open: string[] = [];
+  readonly #seen: string[] = [];
 
   start(bench: Workbench): void {
-    for (let lane = 0; lane < EARLY_LANES; lane += 1) bench.lane(() => this.step(bench, lane));
+    for (let lane = 0; lane < EARLY_LANES; lane += 1) bench.lane(() => this.#step(bench, lane));
   }
 
-  private async step(bench: Workbench, lane: number): Promise<void> {
-    this.count += 1;
+  async #step(bench: Workbench, lane: number): Promise<void> {
+    this.#count += 1;
     // A key that is written again would hide that the write before it is lost.
-    const key = `early-${this.count}`;
+    const key = `early-${this.#count}`;
     await bench.client(lane).put(key, key, { ack: 'leader' });
-    this.acknowledged += 1;
-    this.open.push(key);
+    this.#acknowledged += 1;
+    this.#open.push(key);
   }
 
   /** Looks at what was acknowledged since the last look; returns the keys that are gone. */
   async look(bench: Workbench): Promise<string[]> {
-    const keys = [...this.open];
+    const keys = [...this.#open];
     let gone = keys;
     for (let looks = 0; looks < LOOKS_MAX && gone.length > 0; looks += 1) {
       // Reads show what is committed, which a write at `leader` may not be yet when it is acknowledged.
       if (looks > 0) await delay(LOOK_AGAIN_MS);
-      gone = await this.absent(bench, gone);
+      gone = await this.#absent(bench, gone);
     }
-    this.open.splice(0, keys.length);
+    this.#open.splice(0, keys.length);
     const lost = new Set(gone);
-    this.seen.push(...keys.filter((key) => !lost.has(key)));
+    this.#seen.push(...keys.filter((key) => !lost.has(key)));
     this.lost.push(...gone);
     return gone;
   }
 
-  private async absent(bench: Workbench, keys: readonly string[]): Promise<string[]> {
+  async #absent(bench: Workbench, keys: readonly string[]): Promise<string[]> {
     const absent: string[] = [];
     for (let at = 0; at < keys.length; at += PAGE) {
       const page = keys.slice(at, at + PAGE);
@@ -198,7 +198,7 @@ export class EarlyWrites implements Workload {
   async verify(bench: Workbench): Promise<void> {
     await this.look(bench);
     // What was read once is committed, and must be read for ever: the checker of histories sees to that.
-    await this.absent(bench, this.seen);
-    bench.held('G3', this.acknowledged);
+    await this.#absent(bench, this.#seen);
+    bench.held('G3', this.#acknowledged);
   }
 }

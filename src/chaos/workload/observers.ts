@@ -22,13 +22,13 @@ export class Observers implements Workload {
     const keys = bench.keysOf('seen', 1).map((key): Rising => ({ key, rises: [] }));
     for (const [at, rising] of keys.entries())
       bench.lane(() => write(bench, at, rising), bench.options.paceMs * 3);
-    bench.lane(() => this.staleRead(bench, 1, bench.pick(keys)));
+    bench.lane(() => this.#staleRead(bench, 1, bench.pick(keys)));
     for (let lane = 0; lane < 2; lane += 1)
-      bench.lane(() => this.session(bench, lane), bench.options.paceMs * 2);
+      bench.lane(() => this.#session(bench, lane), bench.options.paceMs * 2);
   }
 
   /** A read at `stale` shows all that was acknowledged longer before its call than the bound that it tells. */
-  private async staleRead(bench: Workbench, lane: number, { key, rises }: Rising): Promise<void> {
+  async #staleRead(bench: Workbench, lane: number, { key, rises }: Rising): Promise<void> {
     const calledAt = performance.now();
     const entry = await bench.client(lane).getEntry(key, { read: 'stale' });
     // Of an absent key no bound is told.
@@ -45,7 +45,7 @@ export class Observers implements Workload {
   }
 
   /** One session writes, another process goes on with its token, and both see what there is. */
-  private async session(bench: Workbench, lane: number): Promise<void> {
+  async #session(bench: Workbench, lane: number): Promise<void> {
     const key = `session-${lane}-${bench.options.random.integer(4)}`;
     const session = bench.client(lane).session();
     const { version } = await bench.client(lane).put(key, bench.value(), { session });

@@ -36,22 +36,22 @@ export interface Held {
 export class OneNode {
   /** The session is over; it does not come back. */
   ended = false;
-  private readonly open = new Map<number, (reply: Reply) => void>();
-  private readonly session: Session;
-  private nextId = 1;
+  readonly #open = new Map<number, (reply: Reply) => void>();
+  readonly #session: Session;
+  #nextId = 1;
   /** A leader tells its log time before it opens a session for deduplication. */
-  private logTime = 0;
+  #logTime = 0;
 
-  private readonly keyspace: string;
+  readonly #keyspace: string;
 
   /** `keyspace`: of all keys; empty: the default one. `clientId`: whose writes are deduplicated together. */
   constructor(address: string, keyspace: string, clientId: Uint8Array = randomBytes(CLIENT_ID_BYTES)) {
-    this.keyspace = keyspace;
+    this.#keyspace = keyspace;
     const hello = makeHello({ role: 'client', clientId });
-    this.session = grpcConnector.openSession(address, hello, {
+    this.#session = grpcConnector.openSession(address, hello, {
       onWelcome: () => {},
       onReplies: (replies) => {
-        for (const reply of replies) this.take(reply);
+        for (const reply of replies) this.#take(reply);
       },
       onGoaway: () => {},
       onEnd: () => {
@@ -60,21 +60,21 @@ export class OneNode {
     });
   }
 
-  private take(reply: Reply): void {
+  #take(reply: Reply): void {
     const { failure } = reply;
-    if (failure?.code === 'SESSION_TIME') this.logTime = failure.logTime;
-    this.open.get(reply.id)?.(reply);
-    this.open.delete(reply.id);
+    if (failure?.code === 'SESSION_TIME') this.#logTime = failure.logTime;
+    this.#open.get(reply.id)?.(reply);
+    this.#open.delete(reply.id);
   }
 
   /** Sends a request, by default a linearizable read; `replied` is told what comes. Returns whether it was sent. */
   send(key: string, part: Partial<Request>, replied: (reply: Reply) => void): boolean {
-    if (!this.session.ready) return false;
-    const id = this.nextId++;
-    const own = { id, timeLeftMs: TIME_MS, keyspace: this.keyspace, key: Buffer.from(key) };
+    if (!this.#session.ready) return false;
+    const id = this.#nextId++;
+    const own = { id, timeLeftMs: TIME_MS, keyspace: this.#keyspace, key: Buffer.from(key) };
     const request = rawRequest({ ...own, ...part });
-    this.open.set(id, replied);
-    return this.session.send(request.operation === 'get' ? { get: LINEARIZABLE_GET, ...request } : request);
+    this.#open.set(id, replied);
+    return this.#session.send(request.operation === 'get' ? { get: LINEARIZABLE_GET, ...request } : request);
   }
 
   /** Asks for a write at `quorum`, each time another one, or for a read. */
@@ -86,9 +86,9 @@ export class OneNode {
     if (what === 'linearizable read') return this.send(key, {}, replied);
     if (what === 'quorum read') return this.send(key, { get: QUORUM_GET }, replied);
     if (what === 'stale read') return this.send(key, { get: STALE_GET }, replied);
-    const sequence = this.nextId;
+    const sequence = this.#nextId;
     const put = { value: Buffer.from('lonely'), codec: 0, ttlMs: 0 };
-    const part = { sequence, lowWater: sequence, sessionTime: this.logTime };
+    const part = { sequence, lowWater: sequence, sessionTime: this.#logTime };
     return this.send(key, { operation: 'put', put, ...part }, replied);
   }
 
@@ -97,7 +97,7 @@ export class OneNode {
     const found: (Held | null)[] = keys.map(() => null);
     let until = performance.now() + TIME_MS;
     for (let from = 0; from < keys.length && performance.now() < until; ) {
-      if (!this.session.ready) {
+      if (!this.#session.ready) {
         await delay(POLL_MS);
         continue;
       }
@@ -120,7 +120,7 @@ export class OneNode {
   }
 
   close(): void {
-    this.session.close();
+    this.#session.close();
   }
 }
 

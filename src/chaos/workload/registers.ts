@@ -22,20 +22,20 @@ export function registerKeys(bench: Workbench): string[] {
 export class Registers implements Workload {
   readonly name = 'registers';
   readonly text = 'every key is a register: its history is linearizable';
-  private keys: string[] = [];
+  #keys: string[] = [];
 
   start(bench: Workbench): void {
-    this.keys = registerKeys(bench);
+    this.#keys = registerKeys(bench);
     for (let lane = 0; lane < LANES; lane += 1) {
-      const own = this.keys.filter((_, at) => Math.floor(at / KEYS_EACH) % LANES === lane);
-      if (own.length > 0) bench.lane(() => this.step(bench, bench.pick(own)));
+      const own = this.#keys.filter((_, at) => Math.floor(at / KEYS_EACH) % LANES === lane);
+      if (own.length > 0) bench.lane(() => this.#step(bench, bench.pick(own)));
     }
-    for (let lane = 0; lane < ROAMING; lane += 1) bench.lane(() => this.step(bench, bench.pick(this.keys)));
+    for (let lane = 0; lane < ROAMING; lane += 1) bench.lane(() => this.#step(bench, bench.pick(this.#keys)));
     for (let lane = 0; lane < READERS; lane += 1)
-      bench.lane(() => bench.client(lane).get(bench.pick(this.keys), { read: 'quorum' }));
+      bench.lane(() => bench.client(lane).get(bench.pick(this.#keys), { read: 'quorum' }));
   }
 
-  private async step(bench: Workbench, key: string): Promise<unknown> {
+  async #step(bench: Workbench, key: string): Promise<unknown> {
     const number = bench.options.random.integer(bench.options.clients);
     const client = bench.client(number);
     const turn = bench.options.random.next();
@@ -57,8 +57,8 @@ export class Registers implements Workload {
 
   async verify(bench: Workbench): Promise<void> {
     const client = bench.client(0);
-    await Promise.all(this.keys.map((key) => client.get(key, { timeoutMs: VERIFY_MS })));
-    bench.held('G1', this.keys.length);
+    await Promise.all(this.#keys.map((key) => client.get(key, { timeoutMs: VERIFY_MS })));
+    bench.held('G1', this.#keys.length);
   }
 }
 
@@ -66,33 +66,33 @@ export class Registers implements Workload {
 export class Counters implements Workload {
   readonly name = 'counters';
   readonly text = 'every acknowledged increment counts once, every other at most once';
-  private keys: string[] = [];
-  private readonly acknowledged = new Map<string, number>();
-  private readonly asked = new Map<string, number>();
-  private readonly refused = new Map<string, number>();
+  #keys: string[] = [];
+  readonly #acknowledged = new Map<string, number>();
+  readonly #asked = new Map<string, number>();
+  readonly #refused = new Map<string, number>();
 
   start(bench: Workbench): void {
-    this.keys = bench.keysOf('counter', 1);
-    for (let lane = 0; lane < 3; lane += 1) bench.lane(() => this.step(bench, lane));
+    this.#keys = bench.keysOf('counter', 1);
+    for (let lane = 0; lane < 3; lane += 1) bench.lane(() => this.#step(bench, lane));
   }
 
-  private async step(bench: Workbench, lane: number): Promise<void> {
-    const key = bench.pick(this.keys);
-    add(this.asked, key);
+  async #step(bench: Workbench, lane: number): Promise<void> {
+    const key = bench.pick(this.#keys);
+    add(this.#asked, key);
     try {
       await bench.client(lane).increment(key);
-      add(this.acknowledged, key);
+      add(this.#acknowledged, key);
     } catch (error) {
-      if ((error as { outcome?: string }).outcome === 'not_applied') add(this.refused, key);
+      if ((error as { outcome?: string }).outcome === 'not_applied') add(this.#refused, key);
       throw error;
     }
   }
 
   async verify(bench: Workbench): Promise<void> {
-    for (const key of this.keys) {
+    for (const key of this.#keys) {
       const value = (await bench.client(0).get<number>(key, { timeoutMs: VERIFY_MS })) ?? 0;
-      const least = this.acknowledged.get(key) ?? 0;
-      const most = (this.asked.get(key) ?? 0) - (this.refused.get(key) ?? 0);
+      const least = this.#acknowledged.get(key) ?? 0;
+      const most = (this.#asked.get(key) ?? 0) - (this.#refused.get(key) ?? 0);
       bench.held('G4', least);
       if (value < least) bench.breach('G1', key, `counts ${value}; ${least} increments were acknowledged`);
       if (value > most)

@@ -20,34 +20,34 @@ const POLL_MS = 5;
 
 /** One client that speaks to all nodes and leaves nothing to chance. */
 class Repeater {
-  private readonly clientId = randomBytes(CLIENT_ID_BYTES);
-  private readonly sessions = new Map<string, OneNode>();
-  private readonly addresses: readonly string[];
-  private sequence = 0;
+  readonly #clientId = randomBytes(CLIENT_ID_BYTES);
+  readonly #sessions = new Map<string, OneNode>();
+  readonly #addresses: readonly string[];
+  #sequence = 0;
   /** Of each key's partition: a leader tells it before it opens a session for deduplication. */
-  private readonly logTimes = new Map<string, number>();
+  readonly #logTimes = new Map<string, number>();
 
-  private readonly keyspace: string;
+  readonly #keyspace: string;
 
   constructor({ nodes, keyspace }: Pick<Workbench['options'], 'nodes' | 'keyspace'>) {
-    this.addresses = nodes;
-    this.keyspace = keyspace;
+    this.#addresses = nodes;
+    this.#keyspace = keyspace;
   }
 
   get name(): string {
-    return this.clientId.toString('hex');
+    return this.#clientId.toString('hex');
   }
 
-  private session(address: string): OneNode {
-    const known = this.sessions.get(address);
+  #session(address: string): OneNode {
+    const known = this.#sessions.get(address);
     if (known !== undefined && !known.ended) return known;
-    const fresh = new OneNode(address, this.keyspace, this.clientId);
-    this.sessions.set(address, fresh);
+    const fresh = new OneNode(address, this.#keyspace, this.#clientId);
+    this.#sessions.set(address, fresh);
     return fresh;
   }
 
   next(): void {
-    this.sequence += 1;
+    this.#sequence += 1;
   }
 
   /** Sends the present increment to every node. Resolves with the receipt of the one that leads; null: none in time. */
@@ -58,13 +58,13 @@ class Repeater {
       open -= 1;
       if (receipt) found.push(receipt);
       const logTime = receipt?.logTime ?? failure?.logTime ?? 0;
-      if (logTime > 0) this.logTimes.set(key, logTime);
+      if (logTime > 0) this.#logTimes.set(key, logTime);
     };
-    const { sequence } = this;
-    for (const address of this.addresses) {
-      const part = { sequence, lowWater: sequence, sessionTime: this.logTimes.get(key) ?? 0, attempt };
+    const sequence = this.#sequence;
+    for (const address of this.#addresses) {
+      const part = { sequence, lowWater: sequence, sessionTime: this.#logTimes.get(key) ?? 0, attempt };
       const increment = { delta: 1, ttlMs: 0 };
-      if (this.session(address).send(key, { operation: 'increment', increment, ...part }, take)) open += 1;
+      if (this.#session(address).send(key, { operation: 'increment', increment, ...part }, take)) open += 1;
     }
     const until = performance.now() + ANSWER_MS;
     do await delay(POLL_MS);
@@ -73,7 +73,7 @@ class Repeater {
   }
 
   close(): void {
-    for (const session of this.sessions.values()) session.close();
+    for (const session of this.#sessions.values()) session.close();
   }
 }
 
@@ -81,18 +81,18 @@ class Repeater {
 export class Repeats implements Workload {
   readonly name = 'repeats';
   readonly text = 'a request that is sent again takes effect once, and is answered as at first';
-  private repeaters: Repeater[] = [];
+  #repeaters: Repeater[] = [];
 
   start(bench: Workbench): void {
     // It needs nodes that are reached from here.
     if (bench.options.nodes.length === 0) return;
     const keys = bench.keysOf('repeat', 1);
-    this.repeaters = Array.from({ length: LANES }, () => new Repeater(bench.options));
-    for (const repeater of this.repeaters)
-      bench.lane(() => this.step(bench, repeater, bench.pick(keys)), bench.options.paceMs * 2);
+    this.#repeaters = Array.from({ length: LANES }, () => new Repeater(bench.options));
+    for (const repeater of this.#repeaters)
+      bench.lane(() => this.#step(bench, repeater, bench.pick(keys)), bench.options.paceMs * 2);
   }
 
-  private async step(bench: Workbench, repeater: Repeater, key: string): Promise<void> {
+  async #step(bench: Workbench, repeater: Repeater, key: string): Promise<void> {
     repeater.next();
     const call = nowUs();
     let first: Receipt | null = null;
@@ -114,7 +114,7 @@ export class Repeats implements Workload {
 
   /** What they count to is judged with all other histories. */
   async verify(bench: Workbench): Promise<void> {
-    for (const repeater of this.repeaters) repeater.close();
+    for (const repeater of this.#repeaters) repeater.close();
     for (const key of bench.keysOf('repeat', 1)) await bench.client(0).get(key, { timeoutMs: VERIFY_MS });
   }
 }

@@ -22,20 +22,20 @@ interface Told {
 export class SaltedCounters implements Workload {
   readonly name = 'salted counters';
   readonly text = 'an add to a counter that is spread over partitions counts once, and sums are linearizable';
-  private readonly told = new Map<string, Told>();
+  readonly #told = new Map<string, Told>();
 
   start(bench: Workbench): void {
     const { paceMs } = bench.options;
     const keys = bench.keysOf('spread', 1).slice(0, KEYS);
-    for (const key of keys) this.told.set(key, { asked: 0, acknowledged: 0, refused: 0 });
-    for (let lane = 0; lane < ADDERS; lane += 1) bench.lane(() => this.add(bench, lane, bench.pick(keys)));
+    for (const key of keys) this.#told.set(key, { asked: 0, acknowledged: 0, refused: 0 });
+    for (let lane = 0; lane < ADDERS; lane += 1) bench.lane(() => this.#add(bench, lane, bench.pick(keys)));
     for (const [lane, read] of (['linearizable', 'quorum'] as const).entries())
       bench.lane(() => bench.client(lane).get(bench.pick(keys), { read }), paceMs * READ_PACES);
-    bench.lane(() => this.salt(bench, bench.pick(keys)), paceMs * SALT_PACES);
+    bench.lane(() => this.#salt(bench, bench.pick(keys)), paceMs * SALT_PACES);
   }
 
-  private async add(bench: Workbench, lane: number, key: string): Promise<void> {
-    const told = this.told.get(key)!;
+  async #add(bench: Workbench, lane: number, key: string): Promise<void> {
+    const told = this.#told.get(key)!;
     told.asked += 1;
     try {
       await bench.client(lane).add(key);
@@ -46,17 +46,17 @@ export class SaltedCounters implements Workload {
     }
   }
 
-  private async salt(bench: Workbench, key: string): Promise<void> {
+  async #salt(bench: Workbench, key: string): Promise<void> {
     const { random, clients } = bench.options;
     // What is absent becomes a counter of 0 by that, which no history has a write of.
-    if (this.told.get(key)!.acknowledged === 0) return;
+    if (this.#told.get(key)!.acknowledged === 0) return;
     const admin = bench.admin(random.integer(clients));
     if (bench.chance(0.3)) await admin.unsalt(key, bench.space);
     else await admin.saltCounter(key, { ...bench.space, copies: 1 + random.integer(COPIES_MAX) });
   }
 
   async verify(bench: Workbench): Promise<void> {
-    for (const [key, { asked, acknowledged, refused }] of this.told) {
+    for (const [key, { asked, acknowledged, refused }] of this.#told) {
       const value = (await bench.client(0).get<number>(key, { timeoutMs: VERIFY_MS })) ?? 0;
       bench.held('G4', acknowledged);
       if (value < acknowledged)

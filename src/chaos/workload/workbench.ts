@@ -79,15 +79,15 @@ export class Workbench {
   readonly breaches: Breach[] = [];
   /** Acknowledgements by guarantee that they were held against, so that it is known what was exercised. */
   readonly exercised = new Map<Guarantee, number>();
-  private readonly connected: RingkeepClient[] = [];
-  private clients: SpaceClient[] = [];
+  readonly #connected: RingkeepClient[] = [];
+  #clients: SpaceClient[] = [];
   /** As histories name them: the clients that go to leaders directly. */
   readonly direct = new Set<string>();
-  private readonly lanes: Promise<void>[] = [];
-  private readonly recorder = (event: HistoryEvent): void =>
+  readonly #lanes: Promise<void>[] = [];
+  readonly #recorder = (event: HistoryEvent): void =>
     void (event.op === 'watch' ? this.told : this.history).push(event);
-  private running = true;
-  private values = 0;
+  #running = true;
+  #values = 0;
 
   constructor(options: WorkbenchOptions) {
     this.options = options;
@@ -96,26 +96,26 @@ export class Workbench {
   /** Connects the clients. Rejects with RingkeepError UNAVAILABLE. */
   async open(): Promise<void> {
     const { clients } = this.options;
-    for (let at = 0; at < clients; at += 1) this.connected.push(this.connect(at % 2 === 1));
-    this.clients = this.connected.map((client) => inKeyspace(client, this.options.keyspace));
-    await Promise.all(this.connected.map((client) => client.ready({ timeoutMs: READY_MS })));
+    for (let at = 0; at < clients; at += 1) this.#connected.push(this.connect(at % 2 === 1));
+    this.#clients = this.#connected.map((client) => inKeyspace(client, this.options.keyspace));
+    await Promise.all(this.#connected.map((client) => client.ready({ timeoutMs: READY_MS })));
   }
 
   /** Returns one more client, recorded like the others; its caller closes it. */
   connect(direct: boolean): RingkeepClient {
     const { url, nodes, timeoutMs } = this.options;
     const requestTimeoutMs = timeoutMs;
-    if (!direct || nodes.length === 0) return connect(url, { recorder: this.recorder, requestTimeoutMs });
+    if (!direct || nodes.length === 0) return connect(url, { recorder: this.#recorder, requestTimeoutMs });
     const recorder = (event: HistoryEvent): void => {
       if (event.op !== 'watch') this.direct.add(event.client);
-      this.recorder(event);
+      this.#recorder(event);
     };
     return connect({ endpoints: nodes, mode: 'direct', recorder, requestTimeoutMs });
   }
 
   /** Client of a lane. */
   client(lane: number): SpaceClient {
-    return this.clients[lane % this.clients.length]!;
+    return this.#clients[lane % this.#clients.length]!;
   }
 
   /** Where the keys are, as the options of an order say it. */
@@ -126,7 +126,7 @@ export class Workbench {
 
   /** What a lane may order of the cluster. */
   admin(lane: number): RingkeepClient['admin'] {
-    return this.connected[lane % this.connected.length]!.admin;
+    return this.#connected[lane % this.#connected.length]!.admin;
   }
 
   /**
@@ -134,12 +134,12 @@ export class Workbench {
    * lane's, except that another error than RingkeepError ends the run.
    */
   lane(step: () => Promise<unknown>, paceMs = this.options.paceMs): void {
-    this.lanes.push(this.repeat(step, paceMs));
+    this.#lanes.push(this.#repeat(step, paceMs));
   }
 
-  private async repeat(step: () => Promise<unknown>, paceMs: number): Promise<void> {
+  async #repeat(step: () => Promise<unknown>, paceMs: number): Promise<void> {
     const { random } = this.options;
-    while (this.running) {
+    while (this.#running) {
       try {
         await step();
       } catch (error) {
@@ -151,20 +151,20 @@ export class Workbench {
 
   /** Lets what is open end, and the lanes. */
   async stop(): Promise<void> {
-    this.running = false;
-    await Promise.all(this.lanes.splice(0));
+    this.#running = false;
+    await Promise.all(this.#lanes.splice(0));
   }
 
   async close(): Promise<void> {
-    this.running = false;
-    for (const client of this.connected.splice(0)) client.destroy();
-    await Promise.allSettled(this.lanes.splice(0));
+    this.#running = false;
+    for (const client of this.#connected.splice(0)) client.destroy();
+    await Promise.allSettled(this.#lanes.splice(0));
   }
 
   /** Returns a value that nobody else writes. */
   value(): string {
-    this.values += 1;
-    return `v${this.values}`;
+    this.#values += 1;
+    return `v${this.#values}`;
   }
 
   pick<T>(list: readonly T[]): T {

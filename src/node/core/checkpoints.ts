@@ -25,87 +25,87 @@ interface Handed {
 
 /** Decides when to checkpoint; one at a time. */
 export class Checkpoints {
-  private readonly host: CheckpointHost;
-  private bytes = 0;
-  private bytesAtLast: number | null = null;
+  readonly #host: CheckpointHost;
+  #bytes = 0;
+  #bytesAtLast: number | null = null;
   /** The first entry that the WAL still has of a partition. */
-  private firstIndex: (partition: number) => number = () => 0;
-  private running = false;
+  #firstIndex: (partition: number) => number = () => 0;
+  #running = false;
   /** Tables that the store has been given and may not have finished: a sync covers only what has. */
-  private handed: Map<number, Handed> | null = null;
+  #handed: Map<number, Handed> | null = null;
   /** Partitions whose turn is still to come. */
-  private toHand: number[] = [];
+  #toHand: number[] = [];
 
   constructor(host: CheckpointHost) {
-    this.host = host;
+    this.#host = host;
   }
 
   /** Takes note of the WAL's size. Growth counts from what the last checkpoint has left, or the WAL would never shrink. */
   walSize(bytes: number, firstIndex: (partition: number) => number): void {
-    this.bytes = bytes;
-    this.firstIndex = firstIndex;
-    this.bytesAtLast = Math.min(this.bytesAtLast ?? 0, bytes);
+    this.#bytes = bytes;
+    this.#firstIndex = firstIndex;
+    this.#bytesAtLast = Math.min(this.#bytesAtLast ?? 0, bytes);
   }
 
   /** There is more to drop than the last checkpoint has left. */
   hasten(): void {
-    if (this.bytesAtLast !== null) this.bytesAtLast = 0;
+    if (this.#bytesAtLast !== null) this.#bytesAtLast = 0;
   }
 
   tick(): void {
-    if (this.running || this.bytesAtLast === null) return;
-    const { replicas, options } = this.host;
-    if (this.handed === null) {
-      if (this.bytes - this.bytesAtLast < options.checkpointBytes) return;
-      this.handed = new Map();
-      this.toHand = [...replicas.byPartition.keys()];
+    if (this.#running || this.#bytesAtLast === null) return;
+    const { replicas, options } = this.#host;
+    if (this.#handed === null) {
+      if (this.#bytes - this.#bytesAtLast < options.checkpointBytes) return;
+      this.#handed = new Map();
+      this.#toHand = [...replicas.byPartition.keys()];
     }
-    const { handed } = this;
-    if (this.toHand.length > 0) return this.handOver(handed);
+    const handed = this.#handed;
+    if (this.#toHand.length > 0) return this.#handOver(handed);
     for (const [partition, { machine, index }] of handed) {
-      if (this.isCurrent(partition, machine) && machine.checkpointIndex < index) return;
+      if (this.#isCurrent(partition, machine) && machine.checkpointIndex < index) return;
     }
-    this.handed = null;
-    this.running = true;
-    this.host.store({
+    this.#handed = null;
+    this.#running = true;
+    this.#host.store({
       kind: 'sync',
       done: (error) => {
         if (error !== null) throw error;
-        this.finish(handed);
+        this.#finish(handed);
       },
     });
   }
 
-  private handOver(handed: Map<number, Handed>): void {
+  #handOver(handed: Map<number, Handed>): void {
     for (let requests = 0; requests < REQUESTS_PER_TICK; ) {
-      const partition = this.toHand.pop();
+      const partition = this.#toHand.pop();
       if (partition === undefined) return;
-      const replica = this.host.replicas.byPartition.get(partition);
+      const replica = this.#host.replicas.byPartition.get(partition);
       if (replica === undefined || !replica.usable) continue;
       const { machine } = replica;
-      machine.checkpoint(this.firstIndex(partition));
+      machine.checkpoint(this.#firstIndex(partition));
       handed.set(partition, { machine, index: machine.decidedIndex });
       requests += machine.sessions.requests + machine.sessions.size;
     }
   }
 
-  private isCurrent(partition: number, machine: Machine): boolean {
-    const replica = this.host.replicas.byPartition.get(partition);
+  #isCurrent(partition: number, machine: Machine): boolean {
+    const replica = this.#host.replicas.byPartition.get(partition);
     return replica?.usable === true && replica.machine === machine;
   }
 
-  private finish(handed: ReadonlyMap<number, Handed>): void {
-    this.running = false;
-    this.bytesAtLast = this.bytes;
+  #finish(handed: ReadonlyMap<number, Handed>): void {
+    this.#running = false;
+    this.#bytesAtLast = this.#bytes;
     const floors = new Map<number, number>();
-    for (const [partition, { usable }] of this.host.replicas.byPartition) {
+    for (const [partition, { usable }] of this.#host.replicas.byPartition) {
       // A damaged one never uses its log again; kept for it, the WAL could only grow until it is replaced.
       if (!usable) continue;
       const table = handed.get(partition);
       // A replica made or switched since has its own base; what it lacks here is kept.
-      const covered = table !== undefined && this.isCurrent(partition, table.machine);
+      const covered = table !== undefined && this.#isCurrent(partition, table.machine);
       floors.set(partition, covered ? table.index + 1 : 0);
     }
-    this.host.dropWalBelow(floors);
+    this.#host.dropWalBelow(floors);
   }
 }

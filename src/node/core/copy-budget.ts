@@ -28,49 +28,49 @@ const LEAST_CHUNKS = 2;
 type Claimant = object;
 
 class Bucket {
-  private tokens: number;
-  private rate: number;
-  private readonly chunk: number;
+  #tokens: number;
+  #rate: number;
+  readonly #chunk: number;
   /** What is wanted by those who wait, the first one first, and when they last asked. */
-  private readonly waiting = new Map<Claimant, { readonly bytes: number; readonly at: number }>();
-  private now = 0;
+  readonly #waiting = new Map<Claimant, { readonly bytes: number; readonly at: number }>();
+  #now = 0;
 
   constructor(rate: number, chunk: number) {
-    this.rate = rate;
-    this.chunk = chunk;
-    this.tokens = this.most;
+    this.#rate = rate;
+    this.#chunk = chunk;
+    this.#tokens = this.#most;
   }
 
-  private get most(): number {
-    return Math.max(this.rate * BURST_S, this.chunk);
+  get #most(): number {
+    return Math.max(this.#rate * BURST_S, this.#chunk);
   }
 
   refill(now: number, rate: number): void {
-    const elapsed = now - this.now;
-    this.now = now;
-    this.rate = rate;
+    const elapsed = now - this.#now;
+    this.#now = now;
+    this.#rate = rate;
     this.add((rate * elapsed) / 1_000);
-    for (const [who, { at }] of this.waiting) if (now - at > GONE_MS) this.waiting.delete(who);
+    for (const [who, { at }] of this.#waiting) if (now - at > GONE_MS) this.#waiting.delete(who);
   }
 
   /** Gives back what was taken and not needed; negative: so much more was needed, which the next ones wait for. */
   add(bytes: number): void {
-    const tokens = Math.min(this.most, this.tokens + bytes);
-    this.tokens = Math.max(tokens, -this.rate * DEBT_S);
+    const tokens = Math.min(this.#most, this.#tokens + bytes);
+    this.#tokens = Math.max(tokens, -this.#rate * DEBT_S);
   }
 
   take(bytes: number, who: Claimant): boolean {
     let ahead = 0;
-    for (const [other, wanted] of this.waiting) {
+    for (const [other, wanted] of this.#waiting) {
       if (other === who) break;
       ahead += wanted.bytes;
     }
-    if (this.tokens < ahead + bytes) {
-      this.waiting.set(who, { bytes, at: this.now });
+    if (this.#tokens < ahead + bytes) {
+      this.#waiting.set(who, { bytes, at: this.#now });
       return false;
     }
-    this.waiting.delete(who);
-    this.tokens -= bytes;
+    this.#waiting.delete(who);
+    this.#tokens -= bytes;
     return true;
   }
 }
@@ -83,63 +83,63 @@ export class CopyBudget {
   /** Bytes of entries that were sent to learners, and that learners here have taken. */
   sentLogBytes = 0;
   receivedLogBytes = 0;
-  private readonly urgentRate: number;
-  private readonly chunk: number;
-  private readonly giveWay: GiveWay;
-  private readonly urgent: Bucket;
-  private readonly outward: Bucket;
-  private readonly inward: Bucket;
+  readonly #urgentRate: number;
+  readonly #chunk: number;
+  readonly #giveWay: GiveWay;
+  readonly #urgent: Bucket;
+  readonly #outward: Bucket;
+  readonly #inward: Bucket;
 
   /** `chunk`: what is taken at a time, at most. */
   constructor(urgentRate: number, chunk: number) {
-    this.urgentRate = urgentRate;
-    this.chunk = chunk;
-    this.giveWay = new GiveWay(LEAST_CHUNKS * chunk);
+    this.#urgentRate = urgentRate;
+    this.#chunk = chunk;
+    this.#giveWay = new GiveWay(LEAST_CHUNKS * chunk);
     const rate = MOVE_SETTINGS.bytesPerSecond;
-    this.urgent = new Bucket(Math.max(urgentRate, rate), chunk);
-    this.outward = new Bucket(rate, chunk);
-    this.inward = new Bucket(rate, chunk);
+    this.#urgent = new Bucket(Math.max(urgentRate, rate), chunk);
+    this.#outward = new Bucket(rate, chunk);
+    this.#inward = new Bucket(rate, chunk);
   }
 
   /** Time has passed, at a timer that ran so much late; `moveRate` is that of the cluster for moves. */
   refill(now: number, moveRate: number, lateMs = 0): void {
     const sent = this.sentBytes + this.sentLogBytes;
     const received = this.receivedBytes + this.receivedLogBytes;
-    this.giveWay.tick(now, lateMs, moveRate, Math.max(sent, received));
-    this.urgent.refill(now, Math.max(this.urgentRate, moveRate));
-    this.outward.refill(now, this.moveLimit);
-    this.inward.refill(now, this.moveLimit);
+    this.#giveWay.tick(now, lateMs, moveRate, Math.max(sent, received));
+    this.#urgent.refill(now, Math.max(this.#urgentRate, moveRate));
+    this.#outward.refill(now, this.moveLimit);
+    this.#inward.refill(now, this.moveLimit);
   }
 
   /** Bytes per second that moves may use now, in each direction. */
   get moveLimit(): number {
-    return this.giveWay.limit;
+    return this.#giveWay.limit;
   }
 
   /** How many bytes of rows the next chunk should have. */
   chunkBytes(moves: boolean): number {
-    const fitting = Math.max(this.moveLimit * CHUNK_S, this.chunk * CHUNK_LEAST);
-    return moves ? Math.min(this.chunk, Math.ceil(fitting)) : this.chunk;
+    const fitting = Math.max(this.moveLimit * CHUNK_S, this.#chunk * CHUNK_LEAST);
+    return moves ? Math.min(this.#chunk, Math.ceil(fitting)) : this.#chunk;
   }
 
   /** Takes the room to send so much; false: it is not `who`'s turn yet, and it has to ask again at the next tick. */
   send(bytes: number, moves: boolean, who: Claimant): boolean {
-    return (moves ? this.outward : this.urgent).take(bytes, who);
+    return (moves ? this.#outward : this.#urgent).take(bytes, who);
   }
 
   /** Gives room back that was taken to send and not needed, or owes what more was sent (negative). */
   sentLess(bytes: number, moves: boolean): void {
-    (moves ? this.outward : this.urgent).add(bytes);
+    (moves ? this.#outward : this.#urgent).add(bytes);
   }
 
   /** Takes the room to receive so much of a move; false: it is not `who`'s turn yet, and it has to ask again at the next tick. */
   receive(bytes: number, who: Claimant): boolean {
-    return this.inward.take(bytes, who);
+    return this.#inward.take(bytes, who);
   }
 
   /** The same as `sentLess`, of what was received. */
   receivedLess(bytes: number): void {
-    this.inward.add(bytes);
+    this.#inward.add(bytes);
   }
 }
 

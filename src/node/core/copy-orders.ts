@@ -20,26 +20,26 @@ const REFUSED_MS = 5_000;
 
 /** The orders of one leadership. */
 export class CopyOrders {
-  private readonly leadership: Leadership;
-  private readonly dropped: (salted: SaltedKey) => void;
-  private last = 0;
+  readonly #leadership: Leadership;
+  readonly #dropped: (salted: SaltedKey) => void;
+  #last = 0;
   /** Those that are not answered yet, by number. */
-  private readonly asked = new Map<number, { readonly salted: SaltedKey; readonly copy: Copy }>();
+  readonly #asked = new Map<number, { readonly salted: SaltedKey; readonly copy: Copy }>();
 
   /** `dropped` is told of every copy that can answer no more. */
   constructor(leadership: Leadership, dropped: (salted: SaltedKey) => void) {
-    this.leadership = leadership;
-    this.dropped = dropped;
+    this.#leadership = leadership;
+    this.#dropped = dropped;
   }
 
   /** Has all copies of a key dropped. */
   dropAll(salted: SaltedKey): void {
-    for (const copy of salted.copies) if (copy.state !== 'dropped') this.order(salted, copy, 'COPY_DROP');
+    for (const copy of salted.copies) if (copy.state !== 'dropped') this.#order(salted, copy, 'COPY_DROP');
   }
 
   /** Asks for the token of a copy's next install. */
   askToken(salted: SaltedKey, copy: Copy): void {
-    this.order(salted, copy, 'COPY_DROP');
+    this.#order(salted, copy, 'COPY_DROP');
   }
 
   /** Installs a copy. From here on it may answer. */
@@ -47,48 +47,48 @@ export class CopyOrders {
     assert(copy.state === 'dropped' && copy.token !== '', 'a copy is installed under its token');
     assert(salted.copies.includes(copy), 'a copy is installed in a partition of the set');
     copy.state = 'sent';
-    this.order(salted, copy, 'COPY_INSTALL', value);
+    this.#order(salted, copy, 'COPY_INSTALL', value);
   }
 
   /** Follows the topology, and looks after what is installed. */
   tick(salted: SaltedKey): void {
-    const { now } = this.leadership.host;
+    const { now } = this.#leadership.host;
     for (const copy of salted.copies) {
-      this.follow(salted, copy);
+      this.#follow(salted, copy);
       const isLost = copy.state === 'sent' && now - copy.orderedAt >= ORDER_RETRY_MS;
       if (isLost || (copy.state === 'held' && now - copy.heardAt >= LOOK_MS))
-        this.order(salted, copy, 'COPY_LOOK');
+        this.#order(salted, copy, 'COPY_LOOK');
     }
   }
 
   /** Where another leader is established, a copy that was installed under an earlier one can answer nothing. */
-  private follow(salted: SaltedKey, copy: Copy): void {
-    const record = this.leadership.host.recordOf(copy.partition);
+  #follow(salted: SaltedKey, copy: Copy): void {
+    const record = this.#leadership.host.recordOf(copy.partition);
     if (copy.state === 'unknown' || record?.established !== true || record.epoch <= copy.epoch) return;
     copy.state = 'dropped';
     copy.token = '';
     copy.epoch = record.epoch;
     copy.heardAt = Number.NEGATIVE_INFINITY;
-    this.answered(copy);
-    this.dropped(salted);
+    this.#answered(copy);
+    this.#dropped(salted);
   }
 
-  private answered(copy: Copy): void {
-    this.asked.delete(copy.number);
+  #answered(copy: Copy): void {
+    this.#asked.delete(copy.number);
     copy.order = 0;
   }
 
   /** Sends an order to the leader of a copy's partition, unless one is under way that does as well. */
-  private order(salted: SaltedKey, copy: Copy, kind: CopyOrderKind, value: Value | null = null): void {
-    const { host, replica, epoch } = this.leadership;
+  #order(salted: SaltedKey, copy: Copy, kind: CopyOrderKind, value: Value | null = null): void {
+    const { host, replica, epoch } = this.#leadership;
     const isUnderWay = copy.order > 0 && host.now - copy.orderedAt < ORDER_RETRY_MS;
     if (isUnderWay && (copy.ordered === kind || copy.ordered === 'COPY_DROP')) return;
     const isRepeated = copy.order > 0 && copy.ordered === kind && kind !== 'COPY_INSTALL';
     copy.tries = isRepeated && kind === 'COPY_DROP' ? copy.tries + 1 : 0;
     if (!isRepeated) {
-      this.answered(copy);
-      this.last += 1;
-      copy.number = this.last;
+      this.#answered(copy);
+      this.#last += 1;
+      copy.number = this.#last;
     }
     copy.order = copy.number;
     copy.ordered = kind;
@@ -98,7 +98,7 @@ export class CopyOrders {
     const record = host.recordOf(copy.partition);
     const to = isInstall ? copy.holder : targetOf(record, host.options.nodeId, copy.tries);
     if (to === null) return;
-    this.asked.set(copy.order, { salted, copy });
+    this.#asked.set(copy.order, { salted, copy });
     const token = isInstall ? copy.token : '';
     const confirm = kind === 'COPY_DROP' && copy.state === 'unknown';
     const head = { kind, home: replica.partition, number: copy.order };
@@ -108,15 +108,15 @@ export class CopyOrders {
 
   /** The leader `from` of a copy's partition, in its epoch, has carried out an order. */
   onReply(from: ReplicaName, epoch: number, reply: CopyReply): void {
-    if (reply.homeEpoch !== this.leadership.epoch) return;
-    const asked = this.asked.get(reply.number);
+    if (reply.homeEpoch !== this.#leadership.epoch) return;
+    const asked = this.#asked.get(reply.number);
     // One of an earlier epoch knows nothing of what was installed since.
     if (asked === undefined || epoch < asked.copy.epoch) return;
     const { salted, copy } = asked;
     // One that was repeated is answered again, under a token that makes the one before void.
     if (copy.ordered === 'COPY_DROP') copy.order = 0;
-    else this.answered(copy);
-    copy.heardAt = this.leadership.host.now;
+    else this.#answered(copy);
+    copy.heardAt = this.#leadership.host.now;
     if (copy.ordered === 'COPY_DROP') {
       copy.state = 'dropped';
       // Where it cannot be reached nothing is installed.
@@ -124,18 +124,18 @@ export class CopyOrders {
       copy.holder = from;
       copy.epoch = epoch;
       salted.copyReads += reply.reads;
-      this.dropped(salted);
+      this.#dropped(salted);
     } else if (reply.held) {
       copy.state = 'held';
       salted.copyReads += reply.reads;
     } else {
       // Not there, or not yet: only a token that is void keeps a late install away.
-      if (copy.ordered === 'COPY_INSTALL') salted.quietUntil = this.leadership.host.now + REFUSED_MS;
-      this.order(salted, copy, 'COPY_DROP');
+      if (copy.ordered === 'COPY_INSTALL') salted.quietUntil = this.#leadership.host.now + REFUSED_MS;
+      this.#order(salted, copy, 'COPY_DROP');
     }
   }
 
   end(): void {
-    this.asked.clear();
+    this.#asked.clear();
   }
 }

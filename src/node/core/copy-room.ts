@@ -5,33 +5,33 @@
  * it has had.
  */
 export class CopyRoom {
-  private readonly reserveBytes: number;
+  readonly #reserveBytes: number;
   /** Free bytes below which none is taken. */
-  private wantedBytes: number;
-  private freeBytes = Number.POSITIVE_INFINITY;
+  #wantedBytes: number;
+  #freeBytes = Number.POSITIVE_INFINITY;
 
   constructor(reserveBytes: number) {
-    this.reserveBytes = reserveBytes;
-    this.wantedBytes = reserveBytes;
+    this.#reserveBytes = reserveBytes;
+    this.#wantedBytes = reserveBytes;
   }
 
   look(freeBytes: number): void {
-    this.freeBytes = freeBytes;
-    if (freeBytes >= this.wantedBytes) this.wantedBytes = this.reserveBytes;
+    this.#freeBytes = freeBytes;
+    if (freeBytes >= this.#wantedBytes) this.#wantedBytes = this.#reserveBytes;
   }
 
   /** No copies are taken now. */
   get full(): boolean {
-    return this.freeBytes < this.wantedBytes;
+    return this.#freeBytes < this.#wantedBytes;
   }
 
   /** The disk has nothing to spare: nothing is kept on it that could be done without. */
   get tight(): boolean {
-    return this.freeBytes < this.reserveBytes;
+    return this.#freeBytes < this.#reserveBytes;
   }
 
   /** A copy was given up; `bytes` of it had come. */
   gaveUp(bytes: number): void {
-    this.wantedBytes = Math.max(this.wantedBytes, this.freeBytes + this.reserveBytes) + bytes;
+    this.#wantedBytes = Math.max(this.#wantedBytes, this.#freeBytes + this.#reserveBytes) + bytes;
   }
 }

@@ -30,13 +30,13 @@ export interface Errand {
 
 /** The orders of one leadership. */
 export class CounterOrders {
-  private readonly leadership: Leadership;
-  private last = 0;
+  readonly #leadership: Leadership;
+  #last = 0;
   /** Those that are not answered yet, by number. */
-  private readonly errands = new Map<number, Errand>();
+  readonly #errands = new Map<number, Errand>();
 
   constructor(leadership: Leadership) {
-    this.leadership = leadership;
+    this.#leadership = leadership;
   }
 
   /** Has something done with one sub-counter of a set, and tells the answer once, unless it is called off. */
@@ -47,29 +47,29 @@ export class CounterOrders {
     partition: number,
     done: (answer: CounterAnswer) => void,
   ): Errand {
-    this.last += 1;
-    const { replica, host } = this.leadership;
+    this.#last += 1;
+    const { replica, host } = this.#leadership;
     const order = {
       kind,
       home: replica.partition,
-      number: this.last,
+      number: this.#last,
       key,
       set: counter.id,
       delta: narrow(counter.delta),
     };
     const errand: Errand = { partition, order, done, sentAt: host.now, tries: 0 };
-    this.errands.set(order.number, errand);
-    this.send(errand);
+    this.#errands.set(order.number, errand);
+    this.#send(errand);
     return errand;
   }
 
   /** Its answer is not wanted any more. */
   callOff({ order }: Errand): void {
-    this.errands.delete(order.number);
+    this.#errands.delete(order.number);
   }
 
-  private send(errand: Errand): void {
-    const { host, replica, epoch } = this.leadership;
+  #send(errand: Errand): void {
+    const { host, replica, epoch } = this.#leadership;
     const { partition, order } = errand;
     errand.sentAt = host.now;
     const to = targetOf(host.recordOf(partition), host.options.nodeId, errand.tries);
@@ -79,18 +79,18 @@ export class CounterOrders {
   }
 
   onReply({ number, homeEpoch, closed, value }: CounterReply): void {
-    const errand = this.errands.get(number);
-    if (homeEpoch !== this.leadership.epoch || errand === undefined) return;
-    this.errands.delete(number);
+    const errand = this.#errands.get(number);
+    if (homeEpoch !== this.#leadership.epoch || errand === undefined) return;
+    this.#errands.delete(number);
     errand.done({ closed, value: BigInt(value) });
   }
 
   tick(): void {
-    const before = this.leadership.host.now - RETRY_MS;
-    for (const errand of this.errands.values()) if (errand.sentAt <= before) this.send(errand);
+    const before = this.#leadership.host.now - RETRY_MS;
+    for (const errand of this.#errands.values()) if (errand.sentAt <= before) this.#send(errand);
   }
 
   end(): void {
-    this.errands.clear();
+    this.#errands.clear();
   }
 }

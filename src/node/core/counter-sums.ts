@@ -55,13 +55,13 @@ interface Summed {
 
 /** The sums of one leadership. */
 export class CounterSums {
-  private readonly leadership: Leadership;
-  private readonly orders: CounterOrders;
-  private readonly foundClosed: (key: Uint8Array, set: SubSet) => void;
+  readonly #leadership: Leadership;
+  readonly #orders: CounterOrders;
+  readonly #foundClosed: (key: Uint8Array, set: SubSet) => void;
   /** By user key (latin1). */
-  private readonly summed = new Map<string, Summed>();
+  readonly #summed = new Map<string, Summed>();
   /** Those that wait. */
-  private readers = 0;
+  #readers = 0;
 
   /** `foundClosed` is told of sets of which a sub-counter is closed. */
   constructor(
@@ -69,9 +69,9 @@ export class CounterSums {
     orders: CounterOrders,
     foundClosed: (key: Uint8Array, set: SubSet) => void,
   ) {
-    this.leadership = leadership;
-    this.orders = orders;
-    this.foundClosed = foundClosed;
+    this.#leadership = leadership;
+    this.#orders = orders;
+    this.#foundClosed = foundClosed;
   }
 
   /** Takes a read of a counter that has these sub-counters. `weak`: it need not be linearizable. */
@@ -79,47 +79,47 @@ export class CounterSums {
     if (!weak && set.counter.delta === 0n) {
       const message =
         'the sub-counters of this key take increments of any size, so that no sum of them is linearizable: read it at `session`, or unsalt it';
-      return reader.fail(this.error('COUNTER_SALTED', message));
+      return reader.fail(this.#error('COUNTER_SALTED', message));
     }
-    if (this.readers >= READERS_MAX)
+    if (this.#readers >= READERS_MAX)
       return reader.fail(
-        this.error('OVERLOADED', 'too many reads of salted counters wait for their sums', 50),
+        this.#error('OVERLOADED', 'too many reads of salted counters wait for their sums', 50),
       );
-    const summed = this.of(key);
-    this.readers++;
-    const { now } = this.leadership.host;
+    const summed = this.#of(key);
+    this.#readers++;
+    const { now } = this.#leadership.host;
     summed.waiting.push({ reader, until: Math.min(reader.deadline, now + WAIT_MS) });
-    this.begin(summed);
+    this.#begin(summed);
   }
 
   /** Asks all sub-counters of a key once, so that one that is closed is found. */
   look(key: Uint8Array): void {
-    this.begin(this.of(key), true);
+    this.#begin(this.#of(key), true);
   }
 
-  private of(key: Uint8Array): Summed {
+  #of(key: Uint8Array): Summed {
     const name = Buffer.from(key).toString('latin1');
-    const known = this.summed.get(name);
+    const known = this.#summed.get(name);
     if (known !== undefined) return known;
     const summed: Summed = { key: Buffer.from(key), waiting: [], round: null };
-    this.summed.set(name, summed);
+    this.#summed.set(name, summed);
     return summed;
   }
 
-  private begin(summed: Summed, always = false): void {
+  #begin(summed: Summed, always = false): void {
     if (summed.round !== null || (summed.waiting.length === 0 && !always)) return;
     const readers = summed.waiting;
     summed.waiting = [];
-    const set = this.leadership.replica.machine.salts.subSetOf(summed.key);
+    const set = this.#leadership.replica.machine.salts.subSetOf(summed.key);
     if (set === null) {
-      this.readers -= readers.length;
+      this.#readers -= readers.length;
       for (const { reader } of readers) reader.again();
       return;
     }
     const round: Round = { set, readers, errands: [], sum: 0n, missing: set.partitions.length };
     summed.round = round;
     for (const partition of set.partitions) {
-      const errand = this.orders.order(
+      const errand = this.#orders.order(
         'COUNTER_LOOK',
         summed.key,
         set.counter,
@@ -127,8 +127,8 @@ export class CounterSums {
         ({ closed, value }) => {
           round.sum += value;
           round.missing--;
-          if (closed) this.foundClosed(summed.key, set);
-          if (round.missing === 0) this.readHome(summed, round);
+          if (closed) this.#foundClosed(summed.key, set);
+          if (round.missing === 0) this.#readHome(summed, round);
         },
       );
       round.errands.push(errand);
@@ -136,34 +136,34 @@ export class CounterSums {
   }
 
   /** The home's own part is read last. */
-  private readHome(summed: Summed, round: Round): void {
-    const { replica } = this.leadership;
-    const isWanted = (): boolean => replica.leadership === this.leadership;
+  #readHome(summed: Summed, round: Round): void {
+    const { replica } = this.#leadership;
+    const isWanted = (): boolean => replica.leadership === this.#leadership;
     replica.machine.read(summed.key, isWanted, (error, stored) => {
       if (summed.round !== round) return;
       summed.round = null;
       const failure = error === null ? null : failedRead(replica.partition, error);
-      this.readers -= round.readers.length;
-      for (const { reader } of round.readers) this.tell(reader, summed.key, round, stored, failure);
-      this.begin(summed);
+      this.#readers -= round.readers.length;
+      for (const { reader } of round.readers) this.#tell(reader, summed.key, round, stored, failure);
+      this.#begin(summed);
     });
   }
 
-  private tell(
+  #tell(
     reader: SumReader,
     key: Uint8Array,
     { set, sum }: Round,
     stored: StoredValue | null,
     failure: RingkeepError | null,
   ): void {
-    const { machine, gets } = this.leadership.replica;
+    const { machine, gets } = this.#leadership.replica;
     if (failure !== null) return reader.fail(failure);
     // What was read belongs to this set only if that is in effect still.
     if (machine.salts.subSetOf(key)?.counter.id !== set.counter.id) return reader.again();
     const total = sum + countOf(stored);
     if (stored === null || !isInt64(total))
       return reader.fail(
-        this.error('COUNTER_OVERFLOW', 'the sum of the sub-counters does not fit into 64 bits'),
+        this.#error('COUNTER_OVERFLOW', 'the sum of the sub-counters does not fit into 64 bits'),
       );
     // It is of no single write.
     reader.answer(
@@ -173,50 +173,50 @@ export class CounterSums {
 
   /** Ends what is past its deadline. */
   tick(): void {
-    if (this.summed.size === 0) return;
-    for (const [name, summed] of this.summed) {
+    if (this.#summed.size === 0) return;
+    for (const [name, summed] of this.#summed) {
       const { round } = summed;
-      summed.waiting = summed.waiting.filter((waiting) => this.isWanted(waiting, null));
+      summed.waiting = summed.waiting.filter((waiting) => this.#isWanted(waiting, null));
       if (round !== null) {
-        const wanted = round.readers.filter((waiting) => this.isWanted(waiting, round));
+        const wanted = round.readers.filter((waiting) => this.#isWanted(waiting, round));
         const isGivenUp = wanted.length === 0 && round.readers.length > 0;
         round.readers = wanted;
-        if (isGivenUp) this.giveUp(summed, round);
+        if (isGivenUp) this.#giveUp(summed, round);
       }
-      this.begin(summed);
-      if (summed.round === null && summed.waiting.length === 0) this.summed.delete(name);
+      this.#begin(summed);
+      if (summed.round === null && summed.waiting.length === 0) this.#summed.delete(name);
     }
   }
 
-  private giveUp(summed: Summed, round: Round): void {
-    for (const errand of round.errands) this.orders.callOff(errand);
+  #giveUp(summed: Summed, round: Round): void {
+    for (const errand of round.errands) this.#orders.callOff(errand);
     summed.round = null;
   }
 
   /** Whether somebody still waits; tells who has waited for too long. */
-  private isWanted({ reader, until }: Waiting, round: Round | null): boolean {
-    const { now } = this.leadership.host;
+  #isWanted({ reader, until }: Waiting, round: Round | null): boolean {
+    const { now } = this.#leadership.host;
     if (reader.isWanted() && until > now) return true;
-    this.readers--;
+    this.#readers--;
     if (!reader.isWanted()) return false;
     const where = round === null ? '' : ` of partitions ${round.set.partitions.join(', ')}`;
     const message = `the leaders${where}, which have sub-counters of the key, have not all told them in time`;
-    if (reader.deadline <= now) reader.fail(this.error('DEADLINE_EXCEEDED', message));
-    else reader.fail(this.error('UNAVAILABLE', message, 250));
+    if (reader.deadline <= now) reader.fail(this.#error('DEADLINE_EXCEEDED', message));
+    else reader.fail(this.#error('UNAVAILABLE', message, 250));
     return false;
   }
 
-  private error(code: ErrorCode, message: string, retryAfterMs = 0): RingkeepError {
-    const { partition } = this.leadership.replica;
+  #error(code: ErrorCode, message: string, retryAfterMs = 0): RingkeepError {
+    const { partition } = this.#leadership.replica;
     return new RingkeepError(code, message, 'not_applied', { partition, retryAfterMs });
   }
 
   /** The leadership ends: nothing that waits may be answered. */
   end(): void {
-    for (const { waiting, round } of this.summed.values())
+    for (const { waiting, round } of this.#summed.values())
       for (const { reader } of [...waiting, ...(round?.readers ?? [])])
-        if (reader.isWanted()) reader.fail(this.error('NOT_LEADER', 'deposed'));
-    this.summed.clear();
-    this.readers = 0;
+        if (reader.isWanted()) reader.fail(this.#error('NOT_LEADER', 'deposed'));
+    this.#summed.clear();
+    this.#readers = 0;
   }
 }

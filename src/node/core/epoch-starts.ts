@@ -10,41 +10,41 @@ import { DamagedRowError } from './layout.ts';
 
 /** The last epochs of one copy of a partition. */
 export class EpochStarts {
-  private readonly starts: { readonly index: number; readonly epoch: number }[];
+  readonly #starts: { readonly index: number; readonly epoch: number }[];
 
   constructor(starts: readonly { readonly index: number; readonly epoch: number }[] = []) {
-    this.starts = [...starts];
+    this.#starts = [...starts];
   }
 
   /** The entry at `index`, the first one of a higher epoch, is decided. */
   add(index: number, epoch: number): void {
-    const last = this.starts[this.starts.length - 1];
+    const last = this.#starts[this.#starts.length - 1];
     assert(last === undefined || (last.index < index && last.epoch < epoch), 'epochs begin in order');
-    this.starts.push({ index, epoch });
-    if (this.starts.length > EPOCH_STARTS_MAX) this.starts.shift();
+    this.#starts.push({ index, epoch });
+    if (this.#starts.length > EPOCH_STARTS_MAX) this.#starts.shift();
   }
 
   /** The epoch of a decided entry; undefined when it is from before all epochs that are known. */
   epochAt(index: number): number | undefined {
     let low = 0;
-    let high = this.starts.length;
+    let high = this.#starts.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if (this.starts[middle]!.index <= index) low = middle + 1;
+      if (this.#starts[middle]!.index <= index) low = middle + 1;
       else high = middle;
     }
-    return this.starts[low - 1]?.epoch;
+    return this.#starts[low - 1]?.epoch;
   }
 
   /** The epoch of the last decided entry; 0: none is decided. */
   get lastEpoch(): number {
-    return this.starts.at(-1)?.epoch ?? 0;
+    return this.#starts.at(-1)?.epoch ?? 0;
   }
 
   /** Encodes it: per epoch u64 first index, u64 epoch. */
   encode(): Buffer {
-    const buffer = Buffer.allocUnsafe(16 * this.starts.length);
-    for (const [i, { index, epoch }] of this.starts.entries()) {
+    const buffer = Buffer.allocUnsafe(16 * this.#starts.length);
+    for (const [i, { index, epoch }] of this.#starts.entries()) {
       writeU64(buffer, 16 * i, index);
       writeU64(buffer, 16 * i + 8, epoch);
     }

@@ -21,40 +21,40 @@ const USED = 0.5;
 
 /** The limit of one node. Times in ms, rates in bytes per second. */
 export class GiveWay {
-  private readonly least: number;
-  private rate = 0;
-  private share = FIRST;
-  private since = 0;
-  private movedAt = 0;
-  private late = 0;
-  private ticks = 0;
+  readonly #least: number;
+  #rate = 0;
+  #share = FIRST;
+  #since = 0;
+  #movedAt = 0;
+  #late = 0;
+  #ticks = 0;
 
   /** `least` is meant for small rates; see LEAST. */
   constructor(least: number) {
-    this.least = least;
+    this.#least = least;
   }
 
   /** Bytes per second that may be copied in each direction. */
   get limit(): number {
-    return Math.max(this.share * this.rate, Math.min(this.rate, this.least));
+    return Math.max(this.#share * this.#rate, Math.min(this.#rate, this.#least));
   }
 
   /** A timer has run, so much later than it was to; `moved`: bytes that were copied so far, of the direction with more of them. */
   tick(now: number, lateMs: number, rate: number, moved: number): void {
-    this.rate = rate;
-    this.late += lateMs;
-    this.ticks += 1;
-    const elapsed = now - this.since;
+    this.#rate = rate;
+    this.#late += lateMs;
+    this.#ticks += 1;
+    const elapsed = now - this.#since;
     if (elapsed < WINDOW_MS) return;
-    const used = ((moved - this.movedAt) * 1_000) / elapsed;
-    const isLate = this.late / this.ticks > LATE_MS;
-    this.since = now;
-    this.movedAt = moved;
-    this.late = 0;
-    this.ticks = 0;
-    if (isLate) this.share = Math.min(this.share, used / rate) * LESS;
-    else if (used === 0) this.share = Math.min(this.share, FIRST);
-    else if (used >= USED * this.limit) this.share = (this.limit / rate) * MORE;
-    this.share = Math.min(1, Math.max(LEAST, this.share));
+    const used = ((moved - this.#movedAt) * 1_000) / elapsed;
+    const isLate = this.#late / this.#ticks > LATE_MS;
+    this.#since = now;
+    this.#movedAt = moved;
+    this.#late = 0;
+    this.#ticks = 0;
+    if (isLate) this.#share = Math.min(this.#share, used / rate) * LESS;
+    else if (used === 0) this.#share = Math.min(this.#share, FIRST);
+    else if (used >= USED * this.limit) this.#share = (this.limit / rate) * MORE;
+    this.#share = Math.min(1, Math.max(LEAST, this.#share));
   }
 }

@@ -65,23 +65,23 @@ const LOOKS_TOGETHER = 256;
 export class HotKeys {
   /** Gets that were answered by what was read for another one, since the start. */
   sharedReads = 0;
-  private readonly sketch = new TopKeys(HOT_KEYS_MAX);
-  private readonly partitions = new Map<number, Counts>();
+  readonly #sketch = new TopKeys(HOT_KEYS_MAX);
+  readonly #partitions = new Map<number, Counts>();
   /** Time that the counts are of, ms; halved as they are. */
-  private span = 0;
-  private now = 0;
-  private halvedAt = 0;
-  private rateAt = 0;
-  private sinceRate = 0;
-  private sample = 1;
+  #span = 0;
+  #now = 0;
+  #halvedAt = 0;
+  #rateAt = 0;
+  #sinceRate = 0;
+  #sample = 1;
   /** Operations until the next one that is looked at. */
-  private skip = 1;
-  private state: number;
-  private looks: Look[] = [];
+  #skip = 1;
+  #state: number;
+  #looks: Look[] = [];
 
   /** `seed` chooses which operations are looked at. */
   constructor(seed: number) {
-    this.state = (seed ^ 0x2545f491) | 1;
+    this.#state = (seed ^ 0x2545f491) | 1;
   }
 
   /** Counts a request that is carried out here. */
@@ -91,12 +91,12 @@ export class HotKeys {
     if (operation === 'get') {
       // Gets that a router has made one are one request.
       const led = request.get?.level === 'READ_LINEARIZABLE' ? 1 : 0;
-      this.count(partition, keyspace, request.key, 1 + (request.sharedReads ?? 0), 0, led);
-    } else if (batch == null) this.count(partition, keyspace, request.key, 0, 1, 0);
-    else for (const item of batch.items) this.count(partition, keyspace, item.key, 0, 1, 0);
+      this.#count(partition, keyspace, request.key, 1 + (request.sharedReads ?? 0), 0, led);
+    } else if (batch == null) this.#count(partition, keyspace, request.key, 0, 1, 0);
+    else for (const item of batch.items) this.#count(partition, keyspace, item.key, 0, 1, 0);
   }
 
-  private count(
+  #count(
     partition: number,
     keyspace: string,
     key: Uint8Array,
@@ -104,67 +104,67 @@ export class HotKeys {
     writes: number,
     led: number,
   ): void {
-    let counts = this.partitions.get(partition);
+    let counts = this.#partitions.get(partition);
     if (counts === undefined) {
       counts = { reads: 0, writes: 0 };
-      this.partitions.set(partition, counts);
+      this.#partitions.set(partition, counts);
     }
     counts.reads += reads;
     counts.writes += writes;
-    this.sinceRate += 1;
-    this.skip -= 1;
-    if (this.skip > 0) return;
-    this.skip = this.draw();
-    const weight = this.sample;
+    this.#sinceRate += 1;
+    this.#skip -= 1;
+    if (this.#skip > 0) return;
+    this.#skip = this.#draw();
+    const weight = this.#sample;
     const name = toLatin1(userKey(keyspace, key));
-    this.looks.push({ name, reads: reads * weight, writes: writes * weight, led: led * weight });
-    if (this.looks.length >= LOOKS_TOGETHER) this.counted();
+    this.#looks.push({ name, reads: reads * weight, writes: writes * weight, led: led * weight });
+    if (this.#looks.length >= LOOKS_TOGETHER) this.#counted();
   }
 
   /** Returns the sketch with everything counted that was looked at. */
-  private counted(): TopKeys {
-    const { sketch } = this;
-    for (const { name, reads, writes, led } of this.looks) sketch.add(name, reads, writes, led);
-    this.looks = [];
+  #counted(): TopKeys {
+    const sketch = this.#sketch;
+    for (const { name, reads, writes, led } of this.#looks) sketch.add(name, reads, writes, led);
+    this.#looks = [];
     return sketch;
   }
 
   /** Returns 1 to 2 * sample - 1, each as probable as the others (xorshift32). */
-  private draw(): number {
-    if (this.sample === 1) return 1;
-    let x = this.state;
+  #draw(): number {
+    if (this.#sample === 1) return 1;
+    let x = this.#state;
     x ^= x << 13;
     x ^= x >>> 17;
     x ^= x << 5;
-    this.state = x;
-    return 1 + ((x >>> 0) % (2 * this.sample - 1));
+    this.#state = x;
+    return 1 + ((x >>> 0) % (2 * this.#sample - 1));
   }
 
   /** Time has passed. */
   tick(now: number): void {
-    if (this.now === 0) {
-      this.halvedAt = now;
-      this.rateAt = now;
-    } else this.span += now - this.now;
-    this.now = now;
-    if (now - this.rateAt >= RATE_MS) {
-      const perSecond = (this.sinceRate * 1_000) / (now - this.rateAt);
-      this.sample = sampleAt(perSecond);
-      this.rateAt = now;
-      this.sinceRate = 0;
+    if (this.#now === 0) {
+      this.#halvedAt = now;
+      this.#rateAt = now;
+    } else this.#span += now - this.#now;
+    this.#now = now;
+    if (now - this.#rateAt >= RATE_MS) {
+      const perSecond = (this.#sinceRate * 1_000) / (now - this.#rateAt);
+      this.#sample = sampleAt(perSecond);
+      this.#rateAt = now;
+      this.#sinceRate = 0;
     }
-    if (now - this.halvedAt < HALF_LIFE_MS) return;
-    this.halvedAt = now;
-    this.halve();
+    if (now - this.#halvedAt < HALF_LIFE_MS) return;
+    this.#halvedAt = now;
+    this.#halve();
   }
 
-  private halve(): void {
-    this.span /= 2;
-    this.counted().halve();
-    for (const [partition, counts] of this.partitions) {
+  #halve(): void {
+    this.#span /= 2;
+    this.#counted().halve();
+    for (const [partition, counts] of this.#partitions) {
       counts.reads /= 2;
       counts.writes /= 2;
-      if (counts.reads + counts.writes < 0.01) this.partitions.delete(partition);
+      if (counts.reads + counts.writes < 0.01) this.#partitions.delete(partition);
     }
   }
 
@@ -172,23 +172,23 @@ export class HotKeys {
   shares(): { hottestKeyShare: number; hottestPartitionShare: number } {
     let all = 0;
     let most = 0;
-    for (const { reads, writes } of this.partitions.values()) {
+    for (const { reads, writes } of this.#partitions.values()) {
       all += reads + writes;
       most = Math.max(most, reads + writes);
     }
     const share = (count: number): number => (all === 0 ? 0 : Math.min(1, count / all));
-    return { hottestKeyShare: share(this.counted().most()), hottestPartitionShare: share(most) };
+    return { hottestKeyShare: share(this.#counted().most()), hottestPartitionShare: share(most) };
   }
 
   /** The requests per second that only the leader answers of the key that has the most of them. */
   mostLed(): number {
-    return this.span === 0 ? 0 : (this.counted().mostLed() * 1_000) / this.span;
+    return this.#span === 0 ? 0 : (this.#counted().mostLed() * 1_000) / this.#span;
   }
 
   /** What is counted of one key, per second; nothing where it is not among those that are. */
   ratesOf(keyspace: string, key: Uint8Array): Rates & { readonly led: number } {
-    const seconds = this.span / 1_000;
-    const counted = this.counted().of(toLatin1(userKey(keyspace, key)));
+    const seconds = this.#span / 1_000;
+    const counted = this.#counted().of(toLatin1(userKey(keyspace, key)));
     if (counted === null || seconds === 0) return { reads: 0, writes: 0, led: 0 };
     const { reads, writes, led } = counted;
     return { reads: reads / seconds, writes: writes / seconds, led: led / seconds };
@@ -196,16 +196,16 @@ export class HotKeys {
 
   /** Tells what is asked for most: at most `limit` keys and as many partitions, the most asked one first. */
   report(limit: number): HotReport {
-    const seconds = this.span / 1_000;
+    const seconds = this.#span / 1_000;
     const rate = (count: number): number => (seconds === 0 ? 0 : count / seconds);
-    const keys = this.counted()
+    const keys = this.#counted()
       .top(limit)
       .map(({ key, reads, writes, led, error }): HotKey => {
         const named = splitUserKey(Buffer.from(key, 'latin1'));
         const rates = { reads: rate(reads), writes: rate(writes), led: rate(led) };
         return { ...named, ...rates, error: rate(error) };
       });
-    const partitions = [...this.partitions].map(([partition, { reads, writes }]) => ({
+    const partitions = [...this.#partitions].map(([partition, { reads, writes }]) => ({
       ...{ partition, reads: rate(reads), writes: rate(writes) },
     }));
     partitions.sort((a, b) => b.reads + b.writes - (a.reads + a.writes));

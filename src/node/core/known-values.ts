@@ -36,93 +36,93 @@ export interface ValueSource {
 
 /** The values of one copy of a partition that are at hand. */
 export class KnownValues {
-  private readonly source: ValueSource;
+  readonly #source: ValueSource;
   /** Decided writes by user key (latin1) that the store has not finished. */
-  private readonly overlay = new Map<string, Written>();
+  readonly #overlay = new Map<string, Written>();
   /** Values fetched for undecided writes; without their bytes, unless these were wanted. Null: absent. */
-  private readonly bases = new Map<string, StoredValue | null>();
-  private readonly fetching = new Map<string, Fetch>();
+  readonly #bases = new Map<string, StoredValue | null>();
+  readonly #fetching = new Map<string, Fetch>();
 
   constructor(source: ValueSource) {
-    this.source = source;
+    this.#source = source;
   }
 
   /** The decided write of a key that the store has not finished. */
   unfinished(key: Uint8Array): Written | undefined {
-    return this.overlay.get(toLatin1(key));
+    return this.#overlay.get(toLatin1(key));
   }
 
   /** Whether all that is needed is at hand; what is not is being fetched then. */
   areKnown(needs: readonly Need[]): boolean {
     let known = true;
-    for (const { key, whole } of needs) if (!this.isKnown(key, whole)) known = false;
+    for (const { key, whole } of needs) if (!this.#isKnown(key, whole)) known = false;
     return known;
   }
 
-  private isKnown(key: Uint8Array, whole: boolean): boolean {
+  #isKnown(key: Uint8Array, whole: boolean): boolean {
     const name = toLatin1(key);
-    if (this.overlay.has(name)) return true;
-    const base = this.bases.get(name);
+    if (this.#overlay.has(name)) return true;
+    const base = this.#bases.get(name);
     if (base !== undefined && (!whole || base === null || base.value !== NO_BYTES)) return true;
-    this.fetch(name, key, whole);
+    this.#fetch(name, key, whole);
     return false;
   }
 
-  private fetch(name: string, key: Uint8Array, whole: boolean): void {
-    const running = this.fetching.get(name);
+  #fetch(name: string, key: Uint8Array, whole: boolean): void {
+    const running = this.#fetching.get(name);
     if (running !== undefined) {
       running.whole ||= whole;
       return;
     }
     const fetch: Fetch = { stale: false, whole };
-    this.fetching.set(name, fetch);
-    this.source.read(key, (error, bytes) => {
-      this.fetching.delete(name);
-      if (error !== null) return this.source.readFailed(error);
+    this.#fetching.set(name, fetch);
+    this.#source.read(key, (error, bytes) => {
+      this.#fetching.delete(name);
+      if (error !== null) return this.#source.readFailed(error);
       if (!fetch.stale) {
-        const value = this.source.decode(key, bytes);
+        const value = this.#source.decode(key, bytes);
         if (value === 'damaged') return;
         const keepsBytes = value === null || value.kind === 'counter' || fetch.whole;
-        this.bases.set(name, keepsBytes ? value : { ...value, value: NO_BYTES });
+        this.#bases.set(name, keepsBytes ? value : { ...value, value: NO_BYTES });
       }
-      this.source.arrived();
+      this.#source.arrived();
     });
   }
 
   /** The present value of a key that is known; its bytes only if they were asked for. */
   current(key: Uint8Array): StoredValue | null {
     const name = toLatin1(key);
-    const written = this.overlay.get(name);
+    const written = this.#overlay.get(name);
     if (written !== undefined) return written.stored;
-    const base = this.bases.get(name);
+    const base = this.#bases.get(name);
     assert(base !== undefined, 'a write that depends on a value is decided with it known');
     return base;
   }
 
   /** Takes note of a decided write. */
   write(name: string, index: number, stored: StoredValue | null): void {
-    this.overlay.set(name, { stored, index });
-    const fetch = this.fetching.get(name);
+    this.#overlay.set(name, { stored, index });
+    const fetch = this.#fetching.get(name);
     if (fetch !== undefined) fetch.stale = true;
   }
 
   /** The store has finished the writes of these keys (latin1), up to `index`. */
   finished(names: Iterable<string>, index: number): void {
     for (const name of names) {
-      const written = this.overlay.get(name);
+      const written = this.#overlay.get(name);
       if (written === undefined || written.index > index) continue;
-      this.overlay.delete(name);
-      this.bases.delete(name);
+      this.#overlay.delete(name);
+      this.#bases.delete(name);
     }
   }
 
   /** Drops what was fetched for an entry that is decided. */
   release(needs: readonly Need[]): void {
-    for (const { key } of needs) this.bases.delete(toLatin1(key));
+    for (const { key } of needs) this.#bases.delete(toLatin1(key));
   }
 
   /** Forgets what was fetched for entries that were truncated; what is still needed is fetched again. */
   forgetFetched(): void {
-    this.bases.clear();
+    this.#bases.clear();
   }
 }

@@ -56,15 +56,15 @@ export class Leadership {
   /** The salted counters of this partition, and the sub-counters in it of those of others. */
   readonly counters: HomeCounters;
   readonly subs: SubCounters;
-  private readonly sweep: SubSweep;
+  readonly #sweep: SubSweep;
   readonly pace = new Pace();
-  private readonly care: CopyCare;
+  readonly #care: CopyCare;
   /** Index of the first entry of this epoch. */
   readonly establishIndex: number;
-  private readonly startedAt: number;
-  private nextExpiryAt = 0;
-  private nextReportAt = 0;
-  private contact = { countedAt: Number.NEGATIVE_INFINITY, at: Number.NEGATIVE_INFINITY };
+  readonly #startedAt: number;
+  #nextExpiryAt = 0;
+  #nextReportAt = 0;
+  #contact = { countedAt: Number.NEGATIVE_INFINITY, at: Number.NEGATIVE_INFINITY };
   /** Requests that were handed to it, as a measure of its load. */
   requests = 0;
   /** An entry of this epoch is committed: reads are served. */
@@ -79,9 +79,9 @@ export class Leadership {
     this.voters = record.voters;
     this.quorum = quorumSize(record.voters.length);
     this.selfVotes = record.voters.some((voter) => voter.id === replica.meta.replica);
-    this.startedAt = host.now;
+    this.#startedAt = host.now;
     this.replication = new Replication(this);
-    this.care = new CopyCare(this);
+    this.#care = new CopyCare(this);
     this.updateMembers(record);
     this.writes = new WritePath(this);
     this.reads = new ReadPath(this);
@@ -92,7 +92,7 @@ export class Leadership {
     this.copies = new HeldCopies(this);
     this.counters = new HomeCounters(this);
     this.subs = new SubCounters(this);
-    this.sweep = new SubSweep(this);
+    this.#sweep = new SubSweep(this);
     this.establishIndex = this.writes.append('quorum', null, { kind: 'establish' });
   }
 
@@ -130,15 +130,15 @@ export class Leadership {
 
   /** The same, counted once per event: what has come since makes it newer only. */
   contactOfNow(): number {
-    if (this.contact.countedAt !== this.host.now)
-      this.contact = { countedAt: this.host.now, at: this.quorumContactAt() };
-    return this.contact.at;
+    if (this.#contact.countedAt !== this.host.now)
+      this.#contact = { countedAt: this.host.now, at: this.quorumContactAt() };
+    return this.#contact.at;
   }
 
   /** False once a quorum has been silent for QUORUM_LOST_MS: requests are then refused before they are appended. */
   hasQuorumContact(): boolean {
     const since = this.host.now - QUORUM_LOST_MS;
-    if (this.startedAt >= since) return true;
+    if (this.#startedAt >= since) return true;
     let heard = this.selfVotes ? 1 : 0;
     for (const progress of this.progress.values()) if (progress.votes && progress.contactAt >= since) heard++;
     return heard >= this.quorum;
@@ -171,7 +171,7 @@ export class Leadership {
    * would be decided no earlier, and on a disk that takes no more it never is, so that every read would wait for it. Followers
    * may not have decided it either then, so nobody has been shown it.
    */
-  private advanceCommit(): void {
+  #advanceCommit(): void {
     const { log } = this.replica;
     const matches: number[] = this.selfVotes ? [log.durableIndex] : [];
     for (const progress of this.progress.values()) if (progress.votes) matches.push(progress.match);
@@ -198,12 +198,12 @@ export class Leadership {
     this.salts.decided(entry);
     this.counters.decided(entry);
     this.subs.decided(entry);
-    this.sweep.decided(entry);
+    this.#sweep.decided(entry);
   }
 
   /** The own log is durable further. */
   durable(): void {
-    this.advanceCommit();
+    this.#advanceCommit();
     this.writes.durable();
     this.writes.matched();
   }
@@ -248,7 +248,7 @@ export class Leadership {
     const progress = this.progress.get(from);
     if (progress === undefined) return;
     progress.lastHeardAt = this.host.now;
-    if (reply.promiseEpoch > this.epoch) return this.refused(progress, reply.promiseEpoch);
+    if (reply.promiseEpoch > this.epoch) return this.#refused(progress, reply.promiseEpoch);
     progress.contactAt = Math.max(progress.contactAt, reply.sentAt / 1_000);
     if (reply.promiseEpoch === this.epoch) progress.confirmed = true;
     progress.appliedIndex = reply.appliedIndex;
@@ -269,13 +269,13 @@ export class Leadership {
     this.writes.durable();
     if (news) {
       progress.lastNewsAt = this.host.now;
-      this.advanceCommit();
+      this.#advanceCommit();
       this.writes.matched();
     }
     this.host.touch(this.replica.partition);
   }
 
-  private refused(progress: Progress, promise: number): void {
+  #refused(progress: Progress, promise: number): void {
     progress.refused = true;
     let possible = this.selfVotes ? 1 : 0;
     for (const other of this.progress.values()) if (other.votes && !other.refused) possible++;
@@ -288,7 +288,7 @@ export class Leadership {
     progress.lastHeardAt = this.host.now;
     if (reply.granted)
       progress.contactAt = Math.max(progress.contactAt, this.reads.granted(from, reply.round));
-    else if (reply.promiseEpoch > this.epoch) this.refused(progress, reply.promiseEpoch);
+    else if (reply.promiseEpoch > this.epoch) this.#refused(progress, reply.promiseEpoch);
   }
 
   onSnapshotPull(from: string, pull: SnapshotPull): void {
@@ -328,28 +328,28 @@ export class Leadership {
   tick(): void {
     const { now } = this.host;
     for (const progress of this.progress.values()) this.replication.tick(progress);
-    this.care.tick();
+    this.#care.tick();
     this.writes.expire();
     this.reads.tick();
     this.watches.tick();
-    this.expireSessions();
+    this.#expireSessions();
     this.scrubs.tick();
     this.expiry.tick();
     this.salts.tick();
     this.counters.tick();
-    this.sweep.tick();
-    if (now < this.nextReportAt) return;
-    this.nextReportAt = now + REPORT_MS;
+    this.#sweep.tick();
+    if (now < this.#nextReportAt) return;
+    this.#nextReportAt = now + REPORT_MS;
     this.host.touch(this.replica.partition);
   }
 
   /** Proposes to drop idle deduplication sessions, now and then. */
-  private expireSessions(): void {
+  #expireSessions(): void {
     const { machine, log } = this.replica;
     const { sessionWindowMs } = this.host.options;
     if (!this.serving || this.pauseTarget !== '' || this.host.diskFull) return;
-    if (this.host.now < this.nextExpiryAt) return;
-    this.nextExpiryAt = this.host.now + sessionWindowMs / 16;
+    if (this.host.now < this.#nextExpiryAt) return;
+    this.#nextExpiryAt = this.host.now + sessionWindowMs / 16;
     const before = Math.max(this.host.wall, log.lastTimestamp) - sessionWindowMs - 1;
     if (before > 0 && machine.sessions.hasIdle(before))
       this.writes.append('quorum', null, { kind: 'expireSessions', before });
@@ -366,6 +366,6 @@ export class Leadership {
     this.counters.end();
     this.scrubs.end();
     for (const progress of this.progress.values()) this.replication.closeSender(progress);
-    this.care.end();
+    this.#care.end();
   }
 }

@@ -46,10 +46,10 @@ export type Emit = (record: WalAppend) => number;
 /** The log of one replica; see the head of this file. */
 export class ReplicaLog {
   readonly partition: number;
-  private readonly emit: Emit;
-  private items: LogItem[] = [];
+  readonly #emit: Emit;
+  #items: LogItem[] = [];
   /** Epoch changes: from `index` on, entries have `epoch`. The first one is the lowest index whose epoch is known. */
-  private epochs: { index: number; epoch: number }[];
+  #epochs: { index: number; epoch: number }[];
   lastIndex: number;
   durableIndex: number;
   commitIndex: number;
@@ -58,12 +58,12 @@ export class ReplicaLog {
   /** Log time of the last entry. */
   lastTimestamp: number;
   /** Log time just below the entries in memory. */
-  private floorTimestamp: number;
+  #floorTimestamp: number;
   /** `weightUpTo` just below the entries in memory. */
-  private floorWeight = 0;
+  #floorWeight = 0;
   /** Of the entries that came since the log was opened. */
-  private count = 0;
-  private bytes = 0;
+  #count = 0;
+  #bytes = 0;
 
   constructor(
     partition: number,
@@ -80,74 +80,74 @@ export class ReplicaLog {
     epochs: readonly { index: number; epoch: number }[],
   ) {
     this.partition = partition;
-    this.emit = emit;
+    this.#emit = emit;
     // Where the WAL's head is gone, nothing is known between the base and what the store or the first change tells.
     const { baseIndex, baseEpoch, commitIndex, commitEpoch = 0 } = start;
     const first = epochs[0];
-    this.epochs = [{ index: baseIndex, epoch: baseEpoch }];
+    this.#epochs = [{ index: baseIndex, epoch: baseEpoch }];
     if (commitIndex > baseIndex && (first === undefined || first.index > commitIndex)) {
-      this.epochs = [{ index: commitIndex, epoch: commitEpoch }];
+      this.#epochs = [{ index: commitIndex, epoch: commitEpoch }];
     } else if (first !== undefined && first.index > baseIndex + 1) {
-      this.epochs = [{ ...first }];
+      this.#epochs = [{ ...first }];
     }
-    for (const change of epochs) this.pushEpoch(change.index, change.epoch);
+    for (const change of epochs) this.#pushEpoch(change.index, change.epoch);
     this.lastIndex = start.lastIndex;
     this.durableIndex = start.lastIndex;
     this.commitIndex = start.commitIndex;
-    this.floorTimestamp = start.logTime;
+    this.#floorTimestamp = start.logTime;
     this.lastTimestamp = start.logTime;
   }
 
-  private measure(entry: Uint8Array): void {
-    this.count++;
-    this.bytes += entry.byteLength;
+  #measure(entry: Uint8Array): void {
+    this.#count++;
+    this.#bytes += entry.byteLength;
   }
 
   /** How long its entries are in the mean, by those that came since it was opened; 0: none has. */
   get meanBytes(): number {
-    return this.count === 0 ? 0 : this.bytes / this.count;
+    return this.#count === 0 ? 0 : this.#bytes / this.#count;
   }
 
   get lastEpoch(): number {
-    return this.epochs[this.epochs.length - 1]!.epoch;
+    return this.#epochs[this.#epochs.length - 1]!.epoch;
   }
 
-  private weightAt(index: number): number {
-    const at = Math.min(index - this.firstInMemory, this.items.length - 1);
-    return this.items[at]?.weightUpTo ?? this.floorWeight;
+  #weightAt(index: number): number {
+    const at = Math.min(index - this.firstInMemory, this.#items.length - 1);
+    return this.#items[at]?.weightUpTo ?? this.#floorWeight;
   }
 
   /** What the entries in memory with `from < index <= to` weigh, bytes. */
   weightBetween(from: number, to: number): number {
-    return Math.max(0, this.weightAt(to) - this.weightAt(from));
+    return Math.max(0, this.#weightAt(to) - this.#weightAt(from));
   }
 
   /** Lowest index whose entry is in memory; lastIndex + 1 when none is. */
   get firstInMemory(): number {
-    return this.lastIndex + 1 - this.items.length;
+    return this.lastIndex + 1 - this.#items.length;
   }
 
-  private pushEpoch(index: number, epoch: number): void {
-    const last = this.epochs[this.epochs.length - 1]!;
+  #pushEpoch(index: number, epoch: number): void {
+    const last = this.#epochs[this.#epochs.length - 1]!;
     assert(epoch >= last.epoch, 'epochs never decrease along a log');
-    if (epoch > last.epoch) this.epochs.push({ index, epoch });
+    if (epoch > last.epoch) this.#epochs.push({ index, epoch });
   }
 
   /** The epoch of an entry, or of the base; undefined above the end or below what is known. */
   epochAt(index: number): number | undefined {
-    if (index > this.lastIndex || index < this.epochs[0]!.index) return undefined;
-    for (let i = this.epochs.length - 1; i >= 0; i--) {
-      if (this.epochs[i]!.index <= index) return this.epochs[i]!.epoch;
+    if (index > this.lastIndex || index < this.#epochs[0]!.index) return undefined;
+    for (let i = this.#epochs.length - 1; i >= 0; i--) {
+      if (this.#epochs[i]!.index <= index) return this.#epochs[i]!.epoch;
     }
     return undefined;
   }
 
   /** The first known index of the epoch that the entry at `index` belongs to. */
   epochStart(index: number): number {
-    for (let i = this.epochs.length - 1; i >= 0; i--) {
-      if (this.epochs[i]!.index <= index) return this.epochs[i]!.index;
+    for (let i = this.#epochs.length - 1; i >= 0; i--) {
+      if (this.#epochs[i]!.index <= index) return this.#epochs[i]!.index;
     }
-    return this.epochs[0]!.index;
+    return this.#epochs[0]!.index;
   }
 
   /** Puts recovered, durable entries back into memory; they must end at lastIndex. Throws `UnknownEntryError`. */
@@ -160,22 +160,22 @@ export class ReplicaLog {
       const decoded = decodeEntry(payload);
       this.lastTimestamp = decoded.timestamp;
       weightUpTo += weightOf(payload, decoded);
-      this.measure(payload);
-      this.items.push({ index, epoch, bytes: payload, lsn: 0, weightUpTo, entry: null, answered: false });
+      this.#measure(payload);
+      this.#items.push({ index, epoch, bytes: payload, lsn: 0, weightUpTo, entry: null, answered: false });
     }
   }
 
   /** Appends the next entry. */
   append(epoch: number, bytes: Uint8Array, entry: Entry | null): LogItem {
     const index = this.lastIndex + 1;
-    this.pushEpoch(index, epoch);
+    this.#pushEpoch(index, epoch);
     const known = entry ?? decodeEntry(bytes);
-    const lsn = this.emit({ type: 'entry', partition: this.partition, index, epoch, payload: bytes });
-    const below = this.items[this.items.length - 1]?.weightUpTo ?? this.floorWeight;
+    const lsn = this.#emit({ type: 'entry', partition: this.partition, index, epoch, payload: bytes });
+    const below = this.#items[this.#items.length - 1]?.weightUpTo ?? this.#floorWeight;
     const weightUpTo = below + weightOf(bytes, known);
     const item: LogItem = { index, epoch, bytes, lsn, weightUpTo, entry: known, answered: false };
-    this.items.push(item);
-    this.measure(bytes);
+    this.#items.push(item);
+    this.#measure(bytes);
     this.lastIndex = index;
     const { timestamp } = known;
     assert(timestamp >= this.lastTimestamp, 'log time never decreases');
@@ -187,21 +187,22 @@ export class ReplicaLog {
   truncate(index: number): LogItem[] {
     assert(index >= this.commitIndex, 'nothing at or below the commit index is truncated');
     assert(index >= this.firstInMemory - 1, 'the uncommitted suffix is in memory');
-    this.emit({ type: 'truncate', partition: this.partition, index });
-    const removed = this.items.splice(index + 1 - this.firstInMemory);
+    this.#emit({ type: 'truncate', partition: this.partition, index });
+    const removed = this.#items.splice(index + 1 - this.firstInMemory);
     this.truncations++;
     this.lastIndex = index;
     this.durableIndex = Math.min(this.durableIndex, index);
-    while (this.epochs.length > 1 && this.epochs[this.epochs.length - 1]!.index > index) this.epochs.pop();
-    const last = this.items[this.items.length - 1];
-    this.lastTimestamp = last === undefined ? this.floorTimestamp : entryOf(last).timestamp;
+    while (this.#epochs.length > 1 && this.#epochs[this.#epochs.length - 1]!.index > index)
+      this.#epochs.pop();
+    const last = this.#items[this.#items.length - 1];
+    this.lastTimestamp = last === undefined ? this.#floorTimestamp : entryOf(last).timestamp;
     return removed;
   }
 
   /** Takes note that the WAL is fsynced up to `lsn`. Returns whether durableIndex moved. */
   advanceDurable(lsn: number): boolean {
     let index = Math.max(this.durableIndex + 1, this.firstInMemory);
-    while (index <= this.lastIndex && this.items[index - this.firstInMemory]!.lsn <= lsn) index++;
+    while (index <= this.lastIndex && this.#items[index - this.firstInMemory]!.lsn <= lsn) index++;
     if (index - 1 <= this.durableIndex) return false;
     this.durableIndex = index - 1;
     return true;
@@ -209,15 +210,15 @@ export class ReplicaLog {
 
   /** The item at `index` when it is in memory. */
   at(index: number): LogItem | undefined {
-    return this.items[index - this.firstInMemory];
+    return this.#items[index - this.firstInMemory];
   }
 
   /** Items from `from` on, up to about `bytesMax` bytes and `countMax` items, at least one; all must be in memory. */
   slice(from: number, countMax: number, bytesMax: number): Uint8Array[] {
     const result: Uint8Array[] = [];
     let bytes = 0;
-    for (let i = from - this.firstInMemory; i < this.items.length && result.length < countMax; i++) {
-      const item = this.items[i]!;
+    for (let i = from - this.firstInMemory; i < this.#items.length && result.length < countMax; i++) {
+      const item = this.#items[i]!;
       bytes += item.bytes.byteLength;
       if (result.length > 0 && bytes > bytesMax) break;
       result.push(item.bytes);
@@ -231,33 +232,33 @@ export class ReplicaLog {
     const excess = this.weightBetween(0, this.lastIndex) - keepBytes;
     if (limit < this.firstInMemory || excess <= 0) return;
     let count = 0;
-    while (count < this.items.length && this.items[count]!.index <= limit) {
-      if (this.items[count]!.weightUpTo - this.floorWeight > excess) break;
+    while (count < this.#items.length && this.#items[count]!.index <= limit) {
+      if (this.#items[count]!.weightUpTo - this.#floorWeight > excess) break;
       count++;
     }
-    const last = this.items[count - 1];
+    const last = this.#items[count - 1];
     // In few, larger steps: every one moves the rest of the array.
-    const few = last === undefined || last.weightUpTo - this.floorWeight < EVICT_BYTES_MIN;
-    if (last === undefined || (few && count < this.items.length)) return;
-    this.floorTimestamp = entryOf(last).timestamp;
-    this.floorWeight = last.weightUpTo;
-    this.items.splice(0, count);
+    const few = last === undefined || last.weightUpTo - this.#floorWeight < EVICT_BYTES_MIN;
+    if (last === undefined || (few && count < this.#items.length)) return;
+    this.#floorTimestamp = entryOf(last).timestamp;
+    this.#floorWeight = last.weightUpTo;
+    this.#items.splice(0, count);
   }
 
   /** Restarts the log behind an installed snapshot; keeps the suffix when the log holds the snapshot's last entry. */
   rebase(index: number, epoch: number, logTime: number): void {
-    this.floorTimestamp = logTime;
+    this.#floorTimestamp = logTime;
     if (this.epochAt(index) === epoch && index >= this.firstInMemory - 1) {
-      this.floorWeight = this.weightAt(index);
-      this.items.splice(0, Math.max(index + 1 - this.firstInMemory, 0));
-      const kept = this.epochs.filter((change) => change.index > index);
-      this.epochs = [{ index, epoch }, ...kept];
+      this.#floorWeight = this.#weightAt(index);
+      this.#items.splice(0, Math.max(index + 1 - this.firstInMemory, 0));
+      const kept = this.#epochs.filter((change) => change.index > index);
+      this.#epochs = [{ index, epoch }, ...kept];
       this.durableIndex = Math.max(this.durableIndex, index);
     } else {
-      this.items = [];
+      this.#items = [];
       this.truncations++;
-      this.floorWeight = 0;
-      this.epochs = [{ index, epoch }];
+      this.#floorWeight = 0;
+      this.#epochs = [{ index, epoch }];
       this.lastIndex = index;
       this.durableIndex = index;
       this.lastTimestamp = logTime;

@@ -84,25 +84,22 @@ export class Machine {
   readonly salts: SaltSets;
   readonly outcomes: Outcomes;
   /** What the entry that is being decided has written, if it does not say so by itself. */
-  private effects: Effect[] | null = null;
-  private readonly hooks: MachineHooks;
-  private readonly values: KnownValues;
+  #effects: Effect[] | null = null;
+  readonly #hooks: MachineHooks;
+  readonly #values: KnownValues;
   /** Results by row (latin1) that the store has not finished; null: released. */
-  private readonly results = new Map<
-    string,
-    { readonly result: WriteResult | null; readonly index: number }
-  >();
+  readonly #results = new Map<string, { readonly result: WriteResult | null; readonly index: number }>();
   /** Writes decided since the last batch was handed to the store. */
-  private dirtyValues = new Map<string, { row: Uint8Array; stored: StoredValue | null }>();
-  private dirtyRows: StoreWrite[] = [];
+  #dirtyValues = new Map<string, { row: Uint8Array; stored: StoredValue | null }>();
+  #dirtyRows: StoreWrite[] = [];
   /** Bytes of the values among them, also of those that were overwritten since. */
-  private dirtyBytes = 0;
-  private dirtyResults: string[] = [];
-  private earliestExpiry = Number.POSITIVE_INFINITY;
-  private batchesInFlight = 0;
-  private handedIndex: number;
-  private waiting = false;
-  private closed = false;
+  #dirtyBytes = 0;
+  #dirtyResults: string[] = [];
+  #earliestExpiry = Number.POSITIVE_INFINITY;
+  #batchesInFlight = 0;
+  #handedIndex: number;
+  #waiting = false;
+  #closed = false;
   /** Last decided entry. */
   mark: AppliedMark;
   appliedIndex: number;
@@ -118,15 +115,15 @@ export class Machine {
     this.outcomes = state.outcomes;
     this.mark = state.mark;
     this.appliedIndex = state.mark.index;
-    this.handedIndex = state.mark.index;
+    this.#handedIndex = state.mark.index;
     this.checkpointIndex = state.checkpointIndex;
-    this.hooks = hooks;
-    this.values = new KnownValues({
-      read: (key, done) => this.readUrgently(key, done),
-      decode: (key, bytes) => this.decodeChecked(key, bytes),
-      readFailed: (error) => this.readFailed(error),
+    this.#hooks = hooks;
+    this.#values = new KnownValues({
+      read: (key, done) => this.#readUrgently(key, done),
+      decode: (key, bytes) => this.#decodeChecked(key, bytes),
+      readFailed: (error) => this.#readFailed(error),
       arrived: () => {
-        if (this.waiting) this.hooks.resume();
+        if (this.#waiting) this.#hooks.resume();
       },
     });
   }
@@ -137,106 +134,106 @@ export class Machine {
 
   /** Stops reacting to the store; a later answer for this copy is ignored. */
   close(): void {
-    this.closed = true;
+    this.#closed = true;
   }
 
   /** Starts fetching what a freshly appended entry will need, so that its decision need not wait. */
   prefetch(command: Command): void {
     const needs = needsOf(command);
-    if (needs.length > 0) this.values.areKnown(needs);
+    if (needs.length > 0) this.#values.areKnown(needs);
   }
 
   /** Forgets what was fetched for entries that were truncated; what is still needed is fetched again. */
   forgetFetched(): void {
-    this.values.forgetFetched();
+    this.#values.forgetFetched();
   }
 
   /** Decides entries up to `limit` (committed and durable); stops early when a value has to be fetched first. */
   advance(log: ReplicaLog, limit: number): void {
-    this.waiting = false;
+    this.#waiting = false;
     while (this.mark.index < limit) {
       const item = log.at(this.mark.index + 1);
       assert(item !== undefined, 'an undecided entry is in memory');
       const entry = entryOf(item);
       const needs = needsOf(entry.command);
-      if (needs.length > 0 && !this.values.areKnown(needs)) {
-        this.waiting = true;
+      if (needs.length > 0 && !this.#values.areKnown(needs)) {
+        this.#waiting = true;
         return;
       }
-      if (entry.epoch !== this.mark.epoch) this.startEpoch(entry);
+      if (entry.epoch !== this.mark.epoch) this.#startEpoch(entry);
       this.mark = { index: entry.index, epoch: entry.epoch, logTime: entry.timestamp };
-      const result = this.decideAndKeep(entry);
-      if (needs.length > 0) this.values.release(needs);
-      this.hooks.decided(entry, result);
+      const result = this.#decideAndKeep(entry);
+      if (needs.length > 0) this.#values.release(needs);
+      this.#hooks.decided(entry, result);
       // Its bytes may stay for followers; what was decoded from them weighs more than a small entry itself.
       item.entry = null;
     }
   }
 
-  private readUrgently(
+  #readUrgently(
     key: Uint8Array,
     done: (error: DiskError | null, bytes: Uint8Array | undefined) => void,
   ): void {
-    this.hooks.read({
+    this.#hooks.read({
       kind: 'get',
       key: storeKey(this.partition, this.generation, TABLE_VALUES, key),
       done: (error, bytes) => {
-        if (!this.closed) done(error, bytes);
+        if (!this.#closed) done(error, bytes);
       },
     });
   }
 
-  private readFailed(error: DiskError): void {
-    if (error.code === 'EIO') this.hooks.damaged(`store read: ${error.message}`);
-    else this.hooks.failed(error);
+  #readFailed(error: DiskError): void {
+    if (error.code === 'EIO') this.#hooks.damaged(`store read: ${error.message}`);
+    else this.#hooks.failed(error);
   }
 
-  private decodeChecked(key: Uint8Array, bytes: Uint8Array | undefined): StoredValue | null | 'damaged' {
+  #decodeChecked(key: Uint8Array, bytes: Uint8Array | undefined): StoredValue | null | 'damaged' {
     if (bytes === undefined) return null;
     try {
       return decodeValue(key, bytes);
     } catch (error) {
       if (!(error instanceof DamagedRowError)) throw error;
-      this.hooks.damaged(error.message);
+      this.#hooks.damaged(error.message);
       return 'damaged';
     }
   }
 
-  private startEpoch({ index, epoch }: Entry): void {
+  #startEpoch({ index, epoch }: Entry): void {
     this.epochs.add(index, epoch);
-    this.pushRow(TABLE_EPOCHS, NO_BYTES, this.epochs.encode());
+    this.#pushRow(TABLE_EPOCHS, NO_BYTES, this.epochs.encode());
   }
 
   /** Decides an entry, and keeps what it has done for those who watch, where it does not say so by itself. */
-  private decideAndKeep(entry: Entry): WriteResult | null {
-    this.effects = isEvident(entry) ? null : [];
-    const result = this.decide(entry);
-    const row = outcomeOf(entry, result, this.effects);
+  #decideAndKeep(entry: Entry): WriteResult | null {
+    this.#effects = isEvident(entry) ? null : [];
+    const result = this.#decide(entry);
+    const row = outcomeOf(entry, result, this.#effects);
     if (row !== null) {
       this.outcomes.note(entry.index, row);
-      this.pushRow(TABLE_OUTCOMES, outcomeRow(entry.index), row);
+      this.#pushRow(TABLE_OUTCOMES, outcomeRow(entry.index), row);
     }
     return result;
   }
 
-  private pushRow(table: number, row: Uint8Array, bytes: Uint8Array): void {
+  #pushRow(table: number, row: Uint8Array, bytes: Uint8Array): void {
     const key = storeKey(this.partition, this.generation, table, row);
-    this.dirtyRows.push({ key, value: sealRow(row, bytes) });
+    this.#dirtyRows.push({ key, value: sealRow(row, bytes) });
   }
 
-  private decide(entry: Entry): WriteResult | null {
+  #decide(entry: Entry): WriteResult | null {
     const { command, requestId } = entry;
     if (command.kind === 'expireKeys') {
-      this.expireKeys(entry, command.due);
+      this.#expireKeys(entry, command.due);
       return null;
     }
     if (isSaltCommand(command)) {
-      this.carryOutSalt(entry, command);
+      this.#carryOutSalt(entry, command);
       return null;
     }
     if (command.kind === 'expireSessions') {
       for (const { client, sequence } of this.sessions.expire(command.before)) {
-        this.writeResult(resultRow(client, sequence), null, entry.index);
+        this.#writeResult(resultRow(client, sequence), null, entry.index);
       }
       return null;
     }
@@ -251,74 +248,74 @@ export class Machine {
       case 'unknown':
         return { kind: 'refused', code: 'SESSION_EXPIRED' };
       case 'new':
-        return this.execute(entry, requestId);
+        return this.#execute(entry, requestId);
     }
   }
 
-  private carryOutSalt(entry: Entry, command: SaltCommand): void {
-    const current = (key: Uint8Array): StoredValue | null => this.values.current(key);
+  #carryOutSalt(entry: Entry, command: SaltCommand): void {
+    const current = (key: Uint8Array): StoredValue | null => this.#values.current(key);
     const { writes, set } = saltEffect(command, entry, current, this.salts.subSetOf(command.salted));
-    for (const { key, stored } of writes) this.writeValue(key, entry.index, stored);
+    for (const { key, stored } of writes) this.#writeValue(key, entry.index, stored);
     if (set !== null) this.salts.set(command.salted, set);
   }
 
-  private execute(entry: Entry, requestId: RequestId): WriteResult {
+  #execute(entry: Entry, requestId: RequestId): WriteResult {
     const { command } = entry;
     const conditional = !isBlind(command);
-    const result = this.perform(entry);
+    const result = this.#perform(entry);
     const released = this.sessions.record(requestId, entry.index, conditional, entry.timestamp);
     for (const sequence of released) {
-      this.writeResult(resultRow(requestId.client, sequence), null, entry.index);
+      this.#writeResult(resultRow(requestId.client, sequence), null, entry.index);
     }
-    if (conditional) this.writeResult(resultRow(requestId.client, requestId.sequence), result, entry.index);
+    if (conditional) this.#writeResult(resultRow(requestId.client, requestId.sequence), result, entry.index);
     return result;
   }
 
-  private perform({ command, index, epoch }: Entry): WriteResult {
-    if (command.kind !== 'once') return this.write(command, index, epoch);
+  #perform({ command, index, epoch }: Entry): WriteResult {
+    if (command.kind !== 'once') return this.#write(command, index, epoch);
     const { record, fingerprint, keptUntil, write } = command;
-    const before = this.values.current(record);
+    const before = this.#values.current(record);
     if (before !== null) return repeat(before.value, fingerprint);
-    const result = this.write(write, index, epoch);
+    const result = this.#write(write, index, epoch);
     // What was refused has no effect, and may be tried again.
     if (result.kind === 'refused') return result;
     const value = encodeRecord(fingerprint, result);
     const content = { kind: 'value', codec: 0, value } as const;
-    this.writeValue(record, index, { ...content, version: index, epoch, expiresAt: keptUntil });
+    this.#writeValue(record, index, { ...content, version: index, epoch, expiresAt: keptUntil });
     return result;
   }
 
-  private write(command: Command, index: number, epoch: number): WriteResult {
-    if (command.kind === 'batch') return this.writeAll(command.items, index, epoch);
+  #write(command: Command, index: number, epoch: number): WriteResult {
+    if (command.kind === 'batch') return this.#writeAll(command.items, index, epoch);
     assert('key' in command, 'a request of a client works on keys');
-    const outcome = this.outcomeOf(command, index, epoch);
-    if (outcome.kind === 'write') this.writeValue(command.key, index, outcome.stored);
+    const outcome = this.#outcomeOf(command, index, epoch);
+    if (outcome.kind === 'write') this.#writeValue(command.key, index, outcome.stored);
     return resultOf(outcome, index, epoch);
   }
 
   /** Carries out all commands of a batch or none. */
-  private writeAll(items: readonly KeyCommand[], index: number, epoch: number): WriteResult {
-    const outcomes = items.map((item) => this.outcomeOf(item, index, epoch));
+  #writeAll(items: readonly KeyCommand[], index: number, epoch: number): WriteResult {
+    const outcomes = items.map((item) => this.#outcomeOf(item, index, epoch));
     const result = resultOfBatch(items, outcomes, index, epoch);
     if (result.kind !== 'applied') return result;
     for (const [at, outcome] of outcomes.entries()) {
-      if (outcome.kind === 'write') this.writeValue(items[at]!.key, index, outcome.stored);
+      if (outcome.kind === 'write') this.#writeValue(items[at]!.key, index, outcome.stored);
     }
     return result;
   }
 
-  private outcomeOf(command: KeyCommand, index: number, epoch: number): Outcome {
-    const current = depends(command) ? this.values.current(command.key) : null;
+  #outcomeOf(command: KeyCommand, index: number, epoch: number): Outcome {
+    const current = depends(command) ? this.#values.current(command.key) : null;
     return execute(command, index, epoch, current);
   }
 
   /** Ends what still expires at the times that are named; a key that was written since has another one, or none. */
-  private expireKeys(entry: Entry, due: readonly DueKey[]): void {
+  #expireKeys(entry: Entry, due: readonly DueKey[]): void {
     for (const { key, expiresAt } of due) {
       assert(expiresAt > 0 && expiresAt <= entry.timestamp, 'nothing expires before its time');
-      if (this.values.current(key)?.expiresAt === expiresAt) this.writeValue(key, entry.index, null);
+      if (this.#values.current(key)?.expiresAt === expiresAt) this.#writeValue(key, entry.index, null);
       const row = expiryRow(expiresAt, key);
-      this.dirtyRows.push({
+      this.#dirtyRows.push({
         key: storeKey(this.partition, this.generation, TABLE_EXPIRIES, row),
         value: null,
       });
@@ -327,35 +324,35 @@ export class Machine {
 
   /** The earliest time at which a value that was written since the last call expires; Infinity: there is none. */
   takeEarliestExpiry(): number {
-    const earliest = this.earliestExpiry;
-    this.earliestExpiry = Number.POSITIVE_INFINITY;
+    const earliest = this.#earliestExpiry;
+    this.#earliestExpiry = Number.POSITIVE_INFINITY;
     return earliest;
   }
 
-  private writeValue(key: Uint8Array, index: number, stored: StoredValue | null): void {
+  #writeValue(key: Uint8Array, index: number, stored: StoredValue | null): void {
     const name = toLatin1(key);
-    this.values.write(name, index, stored);
-    this.effects?.push({ key, stored });
-    this.dirtyValues.set(name, { row: key, stored });
-    this.dirtyBytes += stored?.value.byteLength ?? 0;
-    this.hooks.wrote(key.byteLength + (stored?.value.byteLength ?? 0));
+    this.#values.write(name, index, stored);
+    this.#effects?.push({ key, stored });
+    this.#dirtyValues.set(name, { row: key, stored });
+    this.#dirtyBytes += stored?.value.byteLength ?? 0;
+    this.#hooks.wrote(key.byteLength + (stored?.value.byteLength ?? 0));
     if (stored === null || stored.expiresAt === 0) return;
-    this.pushRow(TABLE_EXPIRIES, expiryRow(stored.expiresAt, key), NO_BYTES);
-    this.earliestExpiry = Math.min(this.earliestExpiry, stored.expiresAt);
+    this.#pushRow(TABLE_EXPIRIES, expiryRow(stored.expiresAt, key), NO_BYTES);
+    this.#earliestExpiry = Math.min(this.#earliestExpiry, stored.expiresAt);
   }
 
   /** Stores the result of a write that was not blind, or releases it. */
-  private writeResult(row: Uint8Array, result: WriteResult | null, index: number): void {
+  #writeResult(row: Uint8Array, result: WriteResult | null, index: number): void {
     const name = toLatin1(row);
-    this.results.set(name, { result, index });
-    this.dirtyResults.push(name);
+    this.#results.set(name, { result, index });
+    this.#dirtyResults.push(name);
     const key = storeKey(this.partition, this.generation, TABLE_RESULTS, row);
-    this.dirtyRows.push({ key, value: result === null ? null : sealRow(row, encodeResult(result)) });
+    this.#dirtyRows.push({ key, value: result === null ? null : sealRow(row, encodeResult(result)) });
   }
 
   /** Hands what was decided to the store, unless a batch is in flight already: then it goes with the next one. */
   flush(): void {
-    if (this.batchesInFlight === 0 && this.handedIndex < this.mark.index) this.writeBatch(false);
+    if (this.#batchesInFlight === 0 && this.#handedIndex < this.mark.index) this.#writeBatch(false);
   }
 
   /**
@@ -363,8 +360,8 @@ export class Machine {
    * is missing in the WAL. So what little there is waits for more, until the next tick.
    */
   flushMuch(): void {
-    const rows = this.dirtyValues.size + this.dirtyRows.length;
-    if (rows >= BATCH_ROWS_MIN || this.dirtyBytes >= BATCH_BYTES_MIN) this.flush();
+    const rows = this.#dirtyValues.size + this.#dirtyRows.length;
+    if (rows >= BATCH_ROWS_MIN || this.#dirtyBytes >= BATCH_BYTES_MIN) this.flush();
   }
 
   /**
@@ -373,11 +370,11 @@ export class Machine {
    */
   checkpoint(first: number): void {
     const isTrimmed = this.outcomes.trim(first);
-    this.writeBatch(true);
+    this.#writeBatch(true);
     if (!isTrimmed) return;
     const key = (index: number) =>
       storeKey(this.partition, this.generation, TABLE_OUTCOMES, outcomeRow(index));
-    this.hooks.store({ kind: 'clear', from: key(0), to: key(first) });
+    this.#hooks.store({ kind: 'clear', from: key(0), to: key(first) });
   }
 
   /** Opens a view of exactly the decided state; `withSessions` puts the deduplication table as of it into the view. */
@@ -386,58 +383,58 @@ export class Machine {
     done: (error: DiskError | null, mark: AppliedMark, view?: StoreView) => void,
   ): void {
     const mark = this.mark;
-    if (withSessions || this.handedIndex < mark.index) this.writeBatch(withSessions);
-    this.hooks.store({ kind: 'openView', done: (error, view) => done(error, mark, view) });
+    if (withSessions || this.#handedIndex < mark.index) this.#writeBatch(withSessions);
+    this.#hooks.store({ kind: 'openView', done: (error, view) => done(error, mark, view) });
   }
 
-  private writeBatch(withSessions: boolean): void {
+  #writeBatch(withSessions: boolean): void {
     const mark = this.mark;
-    const values = this.dirtyValues;
-    this.pushRow(TABLE_OUTCOMES, NO_BYTES, this.outcomes.coverage(mark.index));
-    this.pushRow(
+    const values = this.#dirtyValues;
+    this.#pushRow(TABLE_OUTCOMES, NO_BYTES, this.outcomes.coverage(mark.index));
+    this.#pushRow(
       TABLE_META,
       NO_BYTES,
       encodeApplied(mark, this.salts.size === 0 ? NO_BYTES : this.salts.encode()),
     );
-    if (withSessions) this.pushRow(TABLE_SESSIONS, NO_BYTES, this.sessions.encode(mark.index));
-    const batch = this.dirtyRows;
-    const results = this.dirtyResults;
-    this.dirtyValues = new Map();
-    this.dirtyRows = [];
-    this.dirtyResults = [];
-    this.dirtyBytes = 0;
+    if (withSessions) this.#pushRow(TABLE_SESSIONS, NO_BYTES, this.sessions.encode(mark.index));
+    const batch = this.#dirtyRows;
+    const results = this.#dirtyResults;
+    this.#dirtyValues = new Map();
+    this.#dirtyRows = [];
+    this.#dirtyResults = [];
+    this.#dirtyBytes = 0;
     for (const { row, stored } of values.values()) {
       const key = storeKey(this.partition, this.generation, TABLE_VALUES, row);
       batch.push({ key, value: stored === null ? null : encodeValue(row, stored) });
     }
-    this.handedIndex = mark.index;
-    this.batchesInFlight++;
-    this.hooks.store({
+    this.#handedIndex = mark.index;
+    this.#batchesInFlight++;
+    this.#hooks.store({
       kind: 'write',
       batch,
-      done: (error) => this.written(error, mark.index, values.keys(), results, withSessions),
+      done: (error) => this.#written(error, mark.index, values.keys(), results, withSessions),
     });
   }
 
-  private written(
+  #written(
     error: DiskError | null,
     index: number,
     names: Iterable<string>,
     results: readonly string[],
     withSessions: boolean,
   ): void {
-    if (this.closed) return;
-    this.batchesInFlight--;
-    if (error !== null) return this.hooks.failed(error);
+    if (this.#closed) return;
+    this.#batchesInFlight--;
+    if (error !== null) return this.#hooks.failed(error);
     assert(index >= this.appliedIndex, 'batches finish in order');
     this.appliedIndex = index;
     if (withSessions) this.checkpointIndex = index;
-    this.values.finished(names, index);
+    this.#values.finished(names, index);
     for (const name of results) {
-      const result = this.results.get(name);
-      if (result !== undefined && result.index <= index) this.results.delete(name);
+      const result = this.#results.get(name);
+      if (result !== undefined && result.index <= index) this.#results.delete(name);
     }
-    this.hooks.applied(index);
+    this.#hooks.applied(index);
     this.flushMuch();
   }
 
@@ -450,50 +447,46 @@ export class Machine {
     wanted: () => boolean,
     done: (error: DiskError | null, value: StoredValue | null) => void,
   ): void {
-    const written = this.values.unfinished(key);
+    const written = this.#values.unfinished(key);
     if (written !== undefined) return done(null, written.stored);
     const read: StoreRead = {
       kind: 'get',
       key: storeKey(this.partition, this.generation, TABLE_VALUES, key),
       done: (error, bytes) => {
         // The rows of a copy that was replaced are being cleared: their absence means nothing.
-        if (this.closed) return done(new DiskError('EOTHER', 'this copy is not in use any more'), null);
-        if (error !== null && error.code === 'EIO') this.hooks.damaged(error.message);
+        if (this.#closed) return done(new DiskError('EOTHER', 'this copy is not in use any more'), null);
+        if (error !== null && error.code === 'EIO') this.#hooks.damaged(error.message);
         if (error !== null) return done(error, null);
-        const value = this.decodeChecked(key, bytes);
+        const value = this.#decodeChecked(key, bytes);
         if (value === 'damaged') done(new DiskError('EIO', 'a value failed its checksum'), null);
         else done(null, value);
       },
     };
-    this.hooks.read(read, wanted);
+    this.#hooks.read(read, wanted);
   }
 
   /** Reads the stored result of a write that was decided before; null when it is released, or cannot be read. */
   readResult(id: RequestId, done: (result: WriteResult | null) => void): void {
     const row = resultRow(id.client, id.sequence);
-    const written = this.results.get(toLatin1(row));
+    const written = this.#results.get(toLatin1(row));
     if (written !== undefined) return done(written.result);
-    this.hooks.read({
+    this.#hooks.read({
       kind: 'get',
       key: storeKey(this.partition, this.generation, TABLE_RESULTS, row),
-      done: (error, bytes) => done(this.closed ? null : this.takeResult(row, error, bytes)),
+      done: (error, bytes) => done(this.#closed ? null : this.#takeResult(row, error, bytes)),
     });
   }
 
-  private takeResult(
-    row: Uint8Array,
-    error: DiskError | null,
-    bytes: Uint8Array | undefined,
-  ): WriteResult | null {
+  #takeResult(row: Uint8Array, error: DiskError | null, bytes: Uint8Array | undefined): WriteResult | null {
     if (error !== null) {
-      this.readFailed(error);
+      this.#readFailed(error);
       return null;
     }
     try {
       return bytes === undefined ? null : openResult(row, bytes);
     } catch (failure) {
       if (!(failure instanceof DamagedRowError)) throw failure;
-      this.hooks.damaged(failure.message);
+      this.#hooks.damaged(failure.message);
       return null;
     }
   }

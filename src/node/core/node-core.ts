@@ -63,41 +63,41 @@ export class NodeCore implements NodeCoreEvents, Host {
   overloaded = false;
   applyBehind = false;
   sessionsFull = false;
-  private effects: Effects = noEffects();
-  private lastLsn = 0;
-  private nextGenerationOffset = 1;
+  #effects: Effects = noEffects();
+  #lastLsn = 0;
+  #nextGenerationOffset = 1;
   readonly copies: CopyBudget;
   readonly hot: HotKeys;
   readonly protocols: PeerProtocols;
   readonly keyCopies = { bytes: 0 };
   readonly watches = new WatchLoad();
   readonly views: ReadViews = new ReadViews(this);
-  private readonly salting: SaltPolicy;
+  readonly #salting: SaltPolicy;
   readonly room: CopyRoom;
   readonly holds: WalHolds;
-  private draining = false;
-  private admitted = false;
+  #draining = false;
+  #admitted = false;
   /** Of replicas here to other ones here. */
-  private ownMessages: PeerMessage[] = [];
-  private readonly dirty = new Set<number>();
-  private readonly awaiting = new Set<number>();
-  private readonly requests: OpenRequests;
-  private readonly reads = new StoreReads(STORE_READS_MAX, (read) => this.store(read));
-  private readonly cache = new TopologyCache();
-  private readonly reported = new Map<number, { report: ReplicaReport; at: number }>();
-  private readonly checkpoints: Checkpoints;
+  #ownMessages: PeerMessage[] = [];
+  readonly #dirty = new Set<number>();
+  readonly #awaiting = new Set<number>();
+  readonly #requests: OpenRequests;
+  readonly #reads = new StoreReads(STORE_READS_MAX, (read) => this.store(read));
+  readonly #cache = new TopologyCache();
+  readonly #reported = new Map<number, { report: ReplicaReport; at: number }>();
+  readonly #checkpoints: Checkpoints;
 
   constructor(options: NodeCoreOptions) {
     assert(options.boot >= 1, 'boots count from 1');
     this.options = options;
     this.protocols = new PeerProtocols(options.nodeId);
-    this.requests = new OpenRequests(options.requestsMax, options.requestBytesMax);
+    this.#requests = new OpenRequests(options.requestsMax, options.requestBytesMax);
     this.replicas = new ReplicaSet(this, options.boot * GENERATIONS_PER_BOOT);
     this.scrubs = new ScrubBook(options, this.replicas.byPartition);
-    this.checkpoints = new Checkpoints(this);
+    this.#checkpoints = new Checkpoints(this);
     this.copies = new CopyBudget(options.snapshotBytesPerSecond, options.snapshotChunkBytes);
     this.hot = new HotKeys(options.boot);
-    this.salting = new SaltPolicy(this);
+    this.#salting = new SaltPolicy(this);
     this.room = new CopyRoom(options.copyReserveBytes);
     this.holds = new WalHolds(options.walHeldBytes);
   }
@@ -110,19 +110,19 @@ export class NodeCore implements NodeCoreEvents, Host {
   }
 
   restore(input: RestoreInput): void {
-    this.lastLsn = input.lastLsn;
+    this.#lastLsn = input.lastLsn;
     this.durableLsn = input.lastLsn;
     for (const recovered of input.replicas) this.replicas.restore(recovered, input);
-    if (input.topology !== null) this.cache.merge(input.topology);
-    this.replicas.clearLeftovers(this.cache.partitionCount);
+    if (input.topology !== null) this.#cache.merge(input.topology);
+    this.replicas.clearLeftovers(this.#cache.partitionCount);
     for (const partition of this.replicas.byPartition.keys()) this.touch(partition);
   }
 
   /** The clock's tick, so many ms later than it was to come. */
   tick(lateMs = 0): void {
-    this.copies.refill(this.now, this.cache.moves.bytesPerSecond, lateMs);
+    this.copies.refill(this.now, this.#cache.moves.bytesPerSecond, lateMs);
     this.hot.tick(this.now);
-    this.salting.tick(this.now);
+    this.#salting.tick(this.now);
     this.scrubs.tick(this.now);
     this.views.tick();
     for (const replica of this.replicas.byPartition.values()) replica.tick();
@@ -130,7 +130,7 @@ export class NodeCore implements NodeCoreEvents, Host {
     this.overloaded = weights.overloaded;
     this.sessionsFull = weights.sessionsFull;
     this.applyBehind = weights.applyBehind;
-    this.checkpoints.tick();
+    this.#checkpoints.tick();
   }
 
   peerConnected(node: string): void {
@@ -142,7 +142,7 @@ export class NodeCore implements NodeCoreEvents, Host {
   }
 
   peerMessages(node: string, messages: readonly PeerMessage[]): void {
-    if (!this.admitted) return;
+    if (!this.#admitted) return;
     for (const message of messages) {
       const replica = this.replicas.byPartition.get(message.partition);
       const elsewhere =
@@ -153,20 +153,20 @@ export class NodeCore implements NodeCoreEvents, Host {
   }
 
   relay(node: string, message: PeerMessage): void {
-    this.effects.peers.push({ node, message });
+    this.#effects.peers.push({ node, message });
   }
 
   topologyPushed(topology: Topology): void {
-    const known = this.cache.snapshot();
+    const known = this.#cache.snapshot();
     assert(
       known === null || topology.clusterId === known.clusterId || topology.clusterId === '',
       'the shell refuses the topology of another cluster',
     );
-    const news = this.cache.merge(topology);
+    const news = this.#cache.merge(topology);
     if (news.length > 0 || topology.nodes.length > 0 || topology.acks || topology.moves)
-      this.noteChange({ ...topology, full: false, records: news });
-    if (this.admitted) for (const record of news) this.replicas.onRecord(record);
-    else if (this.isAdmittedBy(topology)) this.admit();
+      this.#noteChange({ ...topology, full: false, records: news });
+    if (this.#admitted) for (const record of news) this.replicas.onRecord(record);
+    else if (this.isAdmittedBy(topology)) this.#admit();
   }
 
   isAdmittedBy(topology: Topology): boolean {
@@ -176,18 +176,18 @@ export class NodeCore implements NodeCoreEvents, Host {
     );
   }
 
-  private admit(): void {
-    this.admitted = true;
+  #admit(): void {
+    this.#admitted = true;
     this.event({ level: 'info', event: 'node_admitted', boot: this.options.boot });
-    for (const record of this.cache.allRecords()) this.replicas.onRecord(record);
+    for (const record of this.#cache.allRecords()) this.replicas.onRecord(record);
   }
 
-  private noteChange(change: Topology): void {
-    this.effects.topologyChanged = joined(this.effects.topologyChanged, change);
+  #noteChange(change: Topology): void {
+    this.#effects.topologyChanged = joined(this.#effects.topologyChanged, change);
   }
 
   seal(seal: Seal): void {
-    if (this.admitted) this.replicas.byPartition.get(seal.partition)?.onSeal(seal);
+    if (this.#admitted) this.replicas.byPartition.get(seal.partition)?.onSeal(seal);
   }
 
   prepare(prepare: Prepare): void {
@@ -197,7 +197,7 @@ export class NodeCore implements NodeCoreEvents, Host {
   request(connection: number, request: Request, clientId: Uint8Array): void {
     const { valueBytesMax } = this.options;
     const handle = handleOf(connection, request, this.now, valueBytesMax);
-    if (!this.requests.open(handle)) {
+    if (!this.#requests.open(handle)) {
       const details = { retryAfterMs: OVERLOADED_RETRY_AFTER_MS };
       const error = new RingkeepError(
         'OVERLOADED',
@@ -206,18 +206,18 @@ export class NodeCore implements NodeCoreEvents, Host {
         details,
       );
       const reply: Reply = { id: request.id, end: true, result: 'failure', failure: toFailure(error) };
-      this.effects.replies.push({ connection, reply });
+      this.#effects.replies.push({ connection, reply });
       return;
     }
     const client = request.clientId.byteLength > 0 ? request.clientId : clientId;
     const problem = checkRequest(request, valueBytesMax) ?? checkClient(request, client);
     if (problem !== null) return this.fail(handle, problem);
     if (request.scan?.view) return scanView(this.views, this, handle, request);
-    this.route(handle, request, toLatin1(client));
+    this.#route(handle, request, toLatin1(client));
   }
 
-  private route(handle: RequestHandle, request: Request, client: string): void {
-    const topology = this.cache;
+  #route(handle: RequestHandle, request: Request, client: string): void {
+    const topology = this.#cache;
     if (!topology.known) {
       const details = { retryAfterMs: 100 };
       return this.fail(
@@ -240,7 +240,7 @@ export class NodeCore implements NodeCoreEvents, Host {
       return replica.localReads.read(handle, key, get);
     }
     if (replica === undefined || replica.leadership === null) {
-      return this.fail(handle, notLeader(partition, topology.record(partition), this.draining));
+      return this.fail(handle, notLeader(partition, topology.record(partition), this.#draining));
     }
     this.hot.note(partition, request);
     if (partition === home || !get) execute(replica.leadership, handle, request, client);
@@ -248,22 +248,22 @@ export class NodeCore implements NodeCoreEvents, Host {
   }
 
   cancel(connection: number, id: number): void {
-    const handle = this.requests.find(connection, id);
+    const handle = this.#requests.find(connection, id);
     if (handle === undefined) return;
     this.fail(handle, new RingkeepError('CANCELLED', 'cancelled by the client', 'unknown'));
   }
 
   connectionClosed(connection: number): void {
-    this.requests.closeConnection(connection);
+    this.#requests.closeConnection(connection);
   }
 
   durable(lsn: number): void {
     this.durableLsn = lsn;
-    this.effects.reports.push(...this.replicas.onDurable());
-    for (const partition of this.awaiting) {
+    this.#effects.reports.push(...this.replicas.onDurable());
+    for (const partition of this.#awaiting) {
       const replica = this.replicas.byPartition.get(partition);
       replica?.onDurable();
-      if (replica === undefined || !replica.awaitsDurable) this.awaiting.delete(partition);
+      if (replica === undefined || !replica.awaitsDurable) this.#awaiting.delete(partition);
     }
   }
 
@@ -275,7 +275,7 @@ export class NodeCore implements NodeCoreEvents, Host {
 
   walSize(bytes: number, written: number, firstIndex: (partition: number) => number): void {
     this.holds.wrote(written);
-    this.checkpoints.walSize(bytes, firstIndex);
+    this.#checkpoints.walSize(bytes, firstIndex);
   }
 
   diskSpace(freeBytes: number): void {
@@ -286,46 +286,46 @@ export class NodeCore implements NodeCoreEvents, Host {
   }
 
   drain(): void {
-    this.draining = true;
+    this.#draining = true;
   }
 
   // ---------------------------------------------------------------- what the shell asks
 
   /** Carries out what is due and hands over all effects since the last call. */
   take(): Effects {
-    this.deliverOwn();
-    for (let round = 0; this.dirty.size > 0; round++) {
+    this.#deliverOwn();
+    for (let round = 0; this.#dirty.size > 0; round++) {
       assert(round < 1_000, 'flushing ends');
-      const partitions = [...this.dirty];
-      this.dirty.clear();
-      for (const partition of partitions) this.flushReplica(partition);
-      this.deliverOwn();
+      const partitions = [...this.#dirty];
+      this.#dirty.clear();
+      for (const partition of partitions) this.#flushReplica(partition);
+      this.#deliverOwn();
     }
-    const effects = this.effects;
-    this.effects = noEffects();
+    const effects = this.#effects;
+    this.#effects = noEffects();
     return effects;
   }
 
-  private flushReplica(partition: number): void {
+  #flushReplica(partition: number): void {
     const replica = this.replicas.byPartition.get(partition);
     if (replica === undefined) {
-      this.reported.delete(partition);
+      this.#reported.delete(partition);
       return;
     }
     replica.flush();
-    const last = this.reported.get(partition);
+    const last = this.#reported.get(partition);
     if (last !== undefined && this.now - last.at < REPORT_MS && saysTheSame(last.report, replica)) return;
     const report = replica.report();
-    this.reported.set(partition, { report, at: this.now });
-    this.effects.reports.push(report);
+    this.#reported.set(partition, { report, at: this.now });
+    this.#effects.reports.push(report);
   }
 
   defaultAck(keyspace: string): AckLevel {
-    return this.cache.defaultAck(keyspace);
+    return this.#cache.defaultAck(keyspace);
   }
 
   topology(): Topology | null {
-    return this.cache.snapshot();
+    return this.#cache.snapshot();
   }
 
   openingReports(): ReplicaReport[] {
@@ -342,7 +342,7 @@ export class NodeCore implements NodeCoreEvents, Host {
 
   /** What metrics tell of this core. */
   figures(): CoreFigures {
-    return figuresOf(this, this.requests.size);
+    return figuresOf(this, this.#requests.size);
   }
 
   /** Leaderships that another voter could take over. */
@@ -358,12 +358,12 @@ export class NodeCore implements NodeCoreEvents, Host {
   /** Whether nobody waits for an answer and everything that is led here is committed. */
   get settled(): boolean {
     const isOpen = [...this.leaderships()].some(({ replica: { log } }) => log.commitIndex < log.lastIndex);
-    return !isOpen && this.requests.size === 0;
+    return !isOpen && this.#requests.size === 0;
   }
 
   /** lsn of the last record that was given out: the WAL must count the same way. */
   get appendedLsn(): number {
-    return this.lastLsn;
+    return this.#lastLsn;
   }
 
   // ---------------------------------------------------------------- host of the replicas
@@ -373,68 +373,68 @@ export class NodeCore implements NodeCoreEvents, Host {
   }
 
   appendWal(record: WalAppend): number {
-    this.effects.wal.push(record);
-    this.awaiting.add(record.partition);
-    this.lastLsn++;
-    return this.lastLsn;
+    this.#effects.wal.push(record);
+    this.#awaiting.add(record.partition);
+    this.#lastLsn++;
+    return this.#lastLsn;
   }
 
   readWal(effect: WalReadEffect): void {
-    this.effects.walReads.push(effect);
+    this.#effects.walReads.push(effect);
   }
 
   store(effect: StoreEffect): void {
-    this.effects.store.push(effect);
+    this.#effects.store.push(effect);
   }
 
   read(read: StoreRead, wanted?: () => boolean): void {
-    if (wanted === undefined) this.reads.addUrgent(read);
-    else this.reads.add(read, wanted);
+    if (wanted === undefined) this.#reads.addUrgent(read);
+    else this.#reads.add(read, wanted);
   }
 
   isOpen(handle: RequestHandle): boolean {
-    return this.requests.find(handle.connection, handle.id) === handle;
+    return this.#requests.find(handle.connection, handle.id) === handle;
   }
 
   dropWalBelow(floors: Map<number, number>): void {
     const held = this.diskFull || this.room.tight ? 0 : this.holds.bytes;
-    this.effects.walFloors = { floors, keepBytes: this.options.walRetentionBytes + held };
+    this.#effects.walFloors = { floors, keepBytes: this.options.walRetentionBytes + held };
   }
 
   endHold(replica: string): void {
     // What was kept for it alone goes soon, also when nobody writes any more.
-    if ((this.holds.of(replica)?.grown ?? 0) >= this.options.checkpointBytes) this.checkpoints.hasten();
+    if ((this.holds.of(replica)?.grown ?? 0) >= this.options.checkpointBytes) this.#checkpoints.hasten();
     this.holds.end(replica);
   }
 
   send(partition: number, epoch: number, from: string, to: ReplicaName, body: PeerBody): void {
     const message = { partition, epoch, from, to: to.id, ...body };
-    if (to.node === this.options.nodeId) this.ownMessages.push(message);
-    else this.effects.peers.push({ node: to.node, message });
+    if (to.node === this.options.nodeId) this.#ownMessages.push(message);
+    else this.#effects.peers.push({ node: to.node, message });
   }
 
   /** Delivers what replicas of this node tell each other: leaders about copies of hot keys. */
-  private deliverOwn(): void {
-    const messages = this.ownMessages;
-    this.ownMessages = [];
+  #deliverOwn(): void {
+    const messages = this.#ownMessages;
+    this.#ownMessages = [];
     if (messages.length > 0) this.peerMessages(this.options.nodeId, messages);
   }
 
   sealReply(reply: SealReply): void {
-    this.effects.sealReplies.push(reply);
+    this.#effects.sealReplies.push(reply);
   }
 
   touch(partition: number): void {
-    this.dirty.add(partition);
+    this.#dirty.add(partition);
   }
 
   event(event: CoreEvent): void {
-    this.effects.events.push(event);
+    this.#effects.events.push(event);
   }
 
   nextGeneration(): number {
-    assert(this.nextGenerationOffset < GENERATIONS_PER_BOOT, 'generations of this process run are used up');
-    return this.options.boot * GENERATIONS_PER_BOOT + this.nextGenerationOffset++;
+    assert(this.#nextGenerationOffset < GENERATIONS_PER_BOOT, 'generations of this process run are used up');
+    return this.options.boot * GENERATIONS_PER_BOOT + this.#nextGenerationOffset++;
   }
 
   wrote(bytes: number): void {
@@ -442,11 +442,11 @@ export class NodeCore implements NodeCoreEvents, Host {
   }
 
   records(): Iterable<PartitionRecord> {
-    return this.cache.allRecords();
+    return this.#cache.allRecords();
   }
 
   get partitionCount(): number {
-    return this.cache.partitionCount;
+    return this.#cache.partitionCount;
   }
 
   /** What this node leads. */
@@ -461,7 +461,7 @@ export class NodeCore implements NodeCoreEvents, Host {
 
   /** A partition's record as this node has heard it. */
   recordOf(partition: number): PartitionRecord | undefined {
-    return this.cache.record(partition);
+    return this.#cache.record(partition);
   }
 
   uniqueId(): string {
@@ -469,8 +469,8 @@ export class NodeCore implements NodeCoreEvents, Host {
   }
 
   reply(handle: RequestHandle, result: Omit<Reply, 'id' | 'end'>): void {
-    if (!this.requests.close(handle)) return;
-    this.effects.replies.push({
+    if (!this.#requests.close(handle)) return;
+    this.#effects.replies.push({
       connection: handle.connection,
       reply: { id: handle.id, end: true, ...result },
     });

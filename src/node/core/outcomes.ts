@@ -126,7 +126,7 @@ export class Outcomes {
   /** Nothing is known of entries up to this index. */
   since: number;
   /** Rows of entries behind `forgotten`; an entry without one needs none. */
-  private readonly rows = new Map<number, Buffer>();
+  readonly #rows = new Map<number, Buffer>();
   /** What was decided up to here is in the store alone. */
   forgotten: number;
 
@@ -147,21 +147,21 @@ export class Outcomes {
 
   /** Keeps the row of an entry that was decided. */
   note(index: number, row: Buffer): void {
-    this.rows.set(index, row);
+    this.#rows.set(index, row);
   }
 
   /** Of an entry behind `forgotten`; null: it needs none. */
   of(index: number): Buffer | null {
-    return this.rows.get(index) ?? null;
+    return this.#rows.get(index) ?? null;
   }
 
   /** The store has finished what was decided up to `index`, and nobody is read the entries from memory any more. */
   forget(index: number): void {
     if (index <= this.forgotten) return;
     this.forgotten = index;
-    for (const known of this.rows.keys()) {
+    for (const known of this.#rows.keys()) {
       if (known > index) return;
-      this.rows.delete(known);
+      this.#rows.delete(known);
     }
   }
 

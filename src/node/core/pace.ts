@@ -44,18 +44,18 @@ interface Stall {
 
 /** The pace of one leadership. Times are monotonic ms. */
 export class Pace {
-  private readonly samples = new Map<string, Sample>();
-  private readonly stalls = new Map<string, Stall>();
+  readonly #samples = new Map<string, Sample>();
+  readonly #stalls = new Map<string, Stall>();
   /** By learner: writes per second. */
-  private readonly limits = new Map<string, number>();
-  private heldSample: { readonly at: number; readonly grown: number; readonly last: number } | null = null;
-  private heldLimit = Number.POSITIVE_INFINITY;
-  private tokens = 0;
-  private refilledAt = 0;
+  readonly #limits = new Map<string, number>();
+  #heldSample: { readonly at: number; readonly grown: number; readonly last: number } | null = null;
+  #heldLimit = Number.POSITIVE_INFINITY;
+  #tokens = 0;
+  #refilledAt = 0;
 
   /** Writes per second that are taken; infinite: nobody is slowed down. */
   get limit(): number {
-    return this.limits.size === 0 ? this.heldLimit : Math.min(this.heldLimit, ...this.limits.values());
+    return this.#limits.size === 0 ? this.#heldLimit : Math.min(this.#heldLimit, ...this.#limits.values());
   }
 
   get isSlowed(): boolean {
@@ -64,42 +64,42 @@ export class Pace {
 
   /** Looks at the learners that take entries now, and at the end of the log. */
   look(now: number, last: number, learners: readonly Follows[]): void {
-    for (const id of this.stalls.keys())
+    for (const id of this.#stalls.keys())
       if (!learners.some((learner) => learner.id === id)) {
-        this.stalls.delete(id);
-        this.forget(id);
+        this.#stalls.delete(id);
+        this.#forget(id);
       }
     for (const { id, match } of learners) {
-      const before = this.samples.get(id);
-      if (last - match <= NEAR_ENTRIES || this.isStalled(id, match, now)) this.forget(id);
-      else if (before === undefined) this.samples.set(id, { at: now, match, last });
+      const before = this.#samples.get(id);
+      if (last - match <= NEAR_ENTRIES || this.#isStalled(id, match, now)) this.#forget(id);
+      else if (before === undefined) this.#samples.set(id, { at: now, match, last });
       else if (now - before.at >= WINDOW_MS) {
-        this.judge(id, now, before, { at: now, match, last });
-        this.samples.set(id, { at: now, match, last });
+        this.#judge(id, now, before, { at: now, match, last });
+        this.#samples.set(id, { at: now, match, last });
       }
     }
   }
 
-  private isStalled(id: string, match: number, now: number): boolean {
-    const known = this.stalls.get(id);
+  #isStalled(id: string, match: number, now: number): boolean {
+    const known = this.#stalls.get(id);
     if (known?.match === match) return now - known.since >= STALLED_MS;
-    this.stalls.set(id, { match, since: now });
+    this.#stalls.set(id, { match, since: now });
     return false;
   }
 
-  private forget(id: string): void {
-    this.samples.delete(id);
-    this.limits.delete(id);
+  #forget(id: string): void {
+    this.#samples.delete(id);
+    this.#limits.delete(id);
   }
 
-  private judge(id: string, now: number, before: Sample, { match, last }: Sample): void {
+  #judge(id: string, now: number, before: Sample, { match, last }: Sample): void {
     const elapsed = now - before.at;
     const taken = match - before.match;
     const gained = taken - (last - before.last);
     const isNearInTime = gained * (HORIZON_MS / elapsed) >= last - match;
     // Once slowed down, writers stay so until it is near: else the two would take turns.
-    if (isNearInTime && !this.limits.has(id)) return;
-    this.limits.set(id, Math.max(LEAST_PER_SECOND, (taken * SHARE * 1_000) / elapsed));
+    if (isNearInTime && !this.#limits.has(id)) return;
+    this.#limits.set(id, Math.max(LEAST_PER_SECOND, (taken * SHARE * 1_000) / elapsed));
   }
 
   /**
@@ -108,21 +108,21 @@ export class Pace {
    */
   lookAtHold(now: number, last: number, hold: Hold | null): void {
     if (hold === null || hold.grown < hold.most * HELD_FREELY) {
-      this.heldSample = null;
-      this.heldLimit = Number.POSITIVE_INFINITY;
+      this.#heldSample = null;
+      this.#heldLimit = Number.POSITIVE_INFINITY;
       return;
     }
     const { grown, most } = hold;
-    const before = this.heldSample;
+    const before = this.#heldSample;
     if (before !== null && grown >= before.grown && now - before.at < WINDOW_MS) return;
-    this.heldSample = { at: now, grown, last };
+    this.#heldSample = { at: now, grown, last };
     if (before === null || grown < before.grown) return;
     const seconds = (now - before.at) / 1_000;
     const growth = (grown - before.grown) / seconds;
     const allowed = (most - grown) / HELD_LASTS_S;
     const entries = (last - before.last) / seconds;
-    if (growth <= allowed && this.heldLimit === Number.POSITIVE_INFINITY) return;
-    this.heldLimit = Math.max(LEAST_PER_SECOND, (entries * allowed) / Math.max(1, growth));
+    if (growth <= allowed && this.#heldLimit === Number.POSITIVE_INFINITY) return;
+    this.#heldLimit = Math.max(LEAST_PER_SECOND, (entries * allowed) / Math.max(1, growth));
   }
 
   /** Takes the room for a write; false: none is taken now. */
@@ -130,10 +130,10 @@ export class Pace {
     const { limit } = this;
     if (limit === Number.POSITIVE_INFINITY) return true;
     const most = Math.max(1, (limit * BURST_MS) / 1_000);
-    this.tokens = Math.min(most, this.tokens + (limit * (now - this.refilledAt)) / 1_000);
-    this.refilledAt = now;
-    if (this.tokens < 1) return false;
-    this.tokens -= 1;
+    this.#tokens = Math.min(most, this.#tokens + (limit * (now - this.#refilledAt)) / 1_000);
+    this.#refilledAt = now;
+    if (this.#tokens < 1) return false;
+    this.#tokens -= 1;
     return true;
   }
 }

@@ -44,7 +44,7 @@ export class Progress {
   waitsForRoom = false;
   /** Bytes that were taken of the budget for what is sent next. */
   roomTaken = 0;
-  private inFlight: { index: number; bytes: number }[] = [];
+  #inFlight: { index: number; bytes: number }[] = [];
   inFlightBytes = 0;
 
   constructor(replica: Replica, votes: boolean, next: number, now: number) {
@@ -59,7 +59,7 @@ export class Progress {
 
   /** Takes note of entries sent up to `index`. */
   sent(index: number, bytes: number): void {
-    this.inFlight.push({ index, bytes });
+    this.#inFlight.push({ index, bytes });
     this.inFlightBytes += bytes;
     this.next = index + 1;
   }
@@ -67,11 +67,11 @@ export class Progress {
   /** Takes note that everything up to `index` matches and is durable there. Returns whether that is news. */
   acknowledge(index: number): boolean {
     let done = 0;
-    while (done < this.inFlight.length && this.inFlight[done]!.index <= index) {
-      this.inFlightBytes -= this.inFlight[done]!.bytes;
+    while (done < this.#inFlight.length && this.#inFlight[done]!.index <= index) {
+      this.inFlightBytes -= this.#inFlight[done]!.bytes;
       done++;
     }
-    if (done > 0) this.inFlight.splice(0, done);
+    if (done > 0) this.#inFlight.splice(0, done);
     if (index <= this.match) return false;
     this.match = index;
     this.resumeAt = index + 1;
@@ -85,7 +85,7 @@ export class Progress {
     this.next = Math.max(next, this.match + 1);
     this.resumeAt = this.next;
     this.probeOutstanding = false;
-    this.inFlight = [];
+    this.#inFlight = [];
     this.inFlightBytes = 0;
   }
 

@@ -31,23 +31,23 @@ interface Kept extends StateView {
 
 /** The read views of one node. */
 export class ReadViews {
-  private readonly host: Host;
-  private readonly kept = new Map<string, Kept>();
+  readonly #host: Host;
+  readonly #kept = new Map<string, Kept>();
   /** Views that are being opened to be kept. */
-  private opening = 0;
+  #opening = 0;
 
   constructor(host: Host) {
-    this.host = host;
+    this.#host = host;
   }
 
   get size(): number {
-    return this.kept.size;
+    return this.#kept.size;
   }
 
   /** Takes a place for a view that is to be kept; returns why there is none. It is given back by `keep`, or `release`. */
   reserve(partition: number): RingkeepError | null {
-    if (this.kept.size + this.opening < READ_VIEWS_MAX) {
-      this.opening++;
+    if (this.#kept.size + this.#opening < READ_VIEWS_MAX) {
+      this.#opening++;
       return null;
     }
     const text = `this node keeps ${READ_VIEWS_MAX} read views, and no more`;
@@ -56,45 +56,45 @@ export class ReadViews {
 
   /** A view for which there is a place is not kept after all. */
   release(): void {
-    this.opening--;
+    this.#opening--;
   }
 
   /** Keeps a view open for which a place was reserved, and returns its id. */
   keep(state: StateView): string {
-    this.opening--;
-    const id = readViewId(this.host.options.nodeId, this.host.uniqueId());
-    this.kept.set(id, { ...state, usedAt: this.host.now, reading: 0 });
+    this.#opening--;
+    const id = readViewId(this.#host.options.nodeId, this.#host.uniqueId());
+    this.#kept.set(id, { ...state, usedAt: this.#host.now, reading: 0 });
     return id;
   }
 
   /** The view of that id, which is in use until `released`; undefined: it is not there any more. */
   use(id: string): StateView | undefined {
-    const kept = this.kept.get(id);
+    const kept = this.#kept.get(id);
     if (kept === undefined) return undefined;
     kept.reading++;
-    kept.usedAt = this.host.now;
+    kept.usedAt = this.#host.now;
     return kept;
   }
 
   /** A page has been read. */
   released(id: string): void {
-    const kept = this.kept.get(id);
+    const kept = this.#kept.get(id);
     if (kept === undefined) return;
     kept.reading--;
-    kept.usedAt = this.host.now;
+    kept.usedAt = this.#host.now;
   }
 
   /** Gives a view up. */
   close(id: string): void {
-    const kept = this.kept.get(id);
+    const kept = this.#kept.get(id);
     if (kept === undefined) return;
-    this.kept.delete(id);
-    this.host.store({ kind: 'closeView', view: kept.view });
+    this.#kept.delete(id);
+    this.#host.store({ kind: 'closeView', view: kept.view });
   }
 
   /** Closes what nobody uses. */
   tick(): void {
-    for (const [id, { usedAt, reading }] of this.kept)
-      if (reading === 0 && this.host.now - usedAt >= READ_VIEW_IDLE_MS) this.close(id);
+    for (const [id, { usedAt, reading }] of this.#kept)
+      if (reading === 0 && this.#host.now - usedAt >= READ_VIEW_IDLE_MS) this.close(id);
   }
 }

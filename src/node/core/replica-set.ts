@@ -52,18 +52,18 @@ export function blankMeta(replica: string, generation: number): ReplicaMeta {
 /** The replicas of one node by partition. */
 export class ReplicaSet {
   readonly byPartition = new Map<number, Replica>();
-  private readonly host: Host;
+  readonly #host: Host;
   /** Whose rows are still there, by the record that drops them. */
-  private readonly dropped: { lsn: number; generation: number; report: ReplicaReport }[] = [];
+  readonly #dropped: { lsn: number; generation: number; report: ReplicaReport }[] = [];
   /** Those that this run has dropped durably: their ids never come back, which no later list of what is held would say. */
-  private readonly removed: ReplicaReport[] = [];
-  private readonly created = new Set<string>();
-  private readonly newestGeneration: number;
+  readonly #removed: ReplicaReport[] = [];
+  readonly #created = new Set<string>();
+  readonly #newestGeneration: number;
 
   /** `newestGeneration`: no copy made by an earlier process run has a generation at or above it. */
   constructor(host: Host, newestGeneration: number) {
-    this.host = host;
-    this.newestGeneration = newestGeneration;
+    this.#host = host;
+    this.#newestGeneration = newestGeneration;
   }
 
   // ---------------------------------------------------------------- restart
@@ -72,17 +72,17 @@ export class ReplicaSet {
   restore(recovered: RecoveredReplica, input: RestoreInput): void {
     const { partition, meta } = recovered;
     let damage = recovered.damage;
-    let state = this.blank();
+    let state = this.#blank();
     try {
-      state = this.readState(partition, meta, input);
+      state = this.#readState(partition, meta, input);
     } catch (error) {
       const unreadable = error instanceof DiskError && error.code === 'EIO';
       if (!unreadable && !(error instanceof DamagedRowError)) throw error;
       damage ??= error.message;
     }
     const { mark, sessions, checkpointIndex } = state;
-    damage ??= this.foreignProblem(meta) ?? restoreProblem(recovered, mark, checkpointIndex);
-    if (damage !== null) return this.restoreDamaged(recovered, damage);
+    damage ??= this.#foreignProblem(meta) ?? restoreProblem(recovered, mark, checkpointIndex);
+    if (damage !== null) return this.#restoreDamaged(recovered, damage);
     const start = {
       baseIndex: meta.baseIndex,
       baseEpoch: meta.baseEpoch,
@@ -91,37 +91,37 @@ export class ReplicaSet {
       commitEpoch: mark.epoch,
       logTime: mark.logTime,
     };
-    const log = new ReplicaLog(partition, (record) => this.host.appendWal(record), start, recovered.epochs);
+    const log = new ReplicaLog(partition, (record) => this.#host.appendWal(record), start, recovered.epochs);
     try {
       replaySessions(sessions, input.entries(partition, checkpointIndex + 1), mark.index);
       log.load([...input.entries(partition, mark.index + 1)]);
     } catch (error) {
       const damaged = error instanceof DiskError && error.code === 'EIO';
       if (!damaged && !(error instanceof UnknownEntryError)) throw error;
-      return this.restoreDamaged(recovered, error.message);
+      return this.#restoreDamaged(recovered, error.message);
     }
-    this.add(partition, meta, log, state);
-    this.clearOthers(partition, meta.generation);
+    this.#add(partition, meta, log, state);
+    this.#clearOthers(partition, meta.generation);
   }
 
   /** A directory that turned out to be an old copy has another incarnation since: what it held before counts no more. */
-  private foreignProblem({ replica }: ReplicaMeta): string | null {
+  #foreignProblem({ replica }: ReplicaMeta): string | null {
     const made = parseReplicaId(replica)?.incarnation;
-    return made === this.host.options.incarnation
+    return made === this.#host.options.incarnation
       ? null
       : `it was made in incarnation ${made} of the directory`;
   }
 
-  private limits(): SessionLimits {
-    return sessionLimits(this.host.options);
+  #limits(): SessionLimits {
+    return sessionLimits(this.#host.options);
   }
 
-  private blank(): MachineState {
-    return blankState(this.limits());
+  #blank(): MachineState {
+    return blankState(this.#limits());
   }
 
   /** What the store has applied of a copy. Throws `DamagedRowError`, or the store's `DiskError`. */
-  private readState(partition: number, meta: ReplicaMeta, input: RestoreInput): MachineState {
+  #readState(partition: number, meta: ReplicaMeta, input: RestoreInput): MachineState {
     const rowOf = (table: number): Buffer | null => {
       const bytes = input.store.getSync(storeKey(partition, meta.generation, table, NO_BYTES));
       return bytes === undefined ? null : openRow(NO_BYTES, bytes);
@@ -129,7 +129,7 @@ export class ReplicaSet {
     const mark = rowOf(TABLE_META);
     const table = rowOf(TABLE_SESSIONS);
     const epochs = rowOf(TABLE_EPOCHS);
-    const decoded = table === null ? null : Sessions.decode(table, this.limits());
+    const decoded = table === null ? null : Sessions.decode(table, this.#limits());
     const state = {
       mark: mark === null ? BLANK : decodeApplied(mark),
       salts: mark === null ? new SaltSets() : SaltSets.decode(behindApplied(mark)),
@@ -141,49 +141,49 @@ export class ReplicaSet {
     return {
       ...state,
       outcomes: new Outcomes(state.mark.index, rowOf(TABLE_OUTCOMES)),
-      sessions: decoded?.sessions ?? new Sessions(this.limits()),
+      sessions: decoded?.sessions ?? new Sessions(this.#limits()),
       checkpointIndex: decoded?.index ?? 0,
     };
   }
 
-  private restoreDamaged(recovered: RecoveredReplica, reason: string): void {
+  #restoreDamaged(recovered: RecoveredReplica, reason: string): void {
     const { partition, meta, lastIndex } = recovered;
     const start = { baseIndex: lastIndex, baseEpoch: 0, lastIndex, commitIndex: lastIndex, logTime: 0 };
-    const log = new ReplicaLog(partition, (record) => this.host.appendWal(record), start, []);
+    const log = new ReplicaLog(partition, (record) => this.#host.appendWal(record), start, []);
     const mark = { ...BLANK, index: lastIndex };
-    const replica = this.add(partition, meta, log, { ...this.blank(), mark, checkpointIndex: lastIndex });
+    const replica = this.#add(partition, meta, log, { ...this.#blank(), mark, checkpointIndex: lastIndex });
     // The WAL has marked what it found damaged itself; that is told here like all other damage.
     if (replica.usable) replica.markDamaged(reason);
-    else this.host.event({ level: 'error', event: 'replica_damaged', partition, reason });
+    else this.#host.event({ level: 'error', event: 'replica_damaged', partition, reason });
   }
 
   /** Removes copies that an interrupted install or switch has left behind. */
-  private clearOthers(partition: number, generation: number): void {
-    this.clear(partition, generation);
+  #clearOthers(partition: number, generation: number): void {
+    this.#clear(partition, generation);
     const own = storeRange(partition, generation);
-    if (generation + 1 < this.newestGeneration) {
-      const { from: end } = storeRange(partition, this.newestGeneration);
-      this.host.store({ kind: 'clear', from: own.to, to: end });
+    if (generation + 1 < this.#newestGeneration) {
+      const { from: end } = storeRange(partition, this.#newestGeneration);
+      this.#host.store({ kind: 'clear', from: own.to, to: end });
     }
   }
 
   /** Removes every copy of a partition below a generation. */
-  private clear(partition: number, generation: number): void {
+  #clear(partition: number, generation: number): void {
     const { from } = storeRange(partition, 0);
     const { from: to } = storeRange(partition, generation);
-    this.host.store({ kind: 'clear', from, to });
+    this.#host.store({ kind: 'clear', from, to });
   }
 
   /** Removes what is left of replicas that were dropped before the restart; after every `restore`. */
   clearLeftovers(partitions: number): void {
     for (let partition = 0; partition < partitions; partition++) {
-      if (!this.byPartition.has(partition)) this.clear(partition, this.newestGeneration);
+      if (!this.byPartition.has(partition)) this.#clear(partition, this.#newestGeneration);
     }
   }
 
-  private add(partition: number, meta: ReplicaMeta, log: ReplicaLog, state: MachineState): Replica {
+  #add(partition: number, meta: ReplicaMeta, log: ReplicaLog, state: MachineState): Replica {
     const machine = (hooks: MachineHooks) => new Machine(partition, meta.generation, state, hooks);
-    const replica = new Replica(this.host, partition, meta, log, machine);
+    const replica = new Replica(this.#host, partition, meta, log, machine);
     this.byPartition.set(partition, replica);
     return replica;
   }
@@ -193,19 +193,19 @@ export class ReplicaSet {
    * Returns the reports that they are gone.
    */
   onDurable(): ReplicaReport[] {
-    const before = this.removed.length;
-    while (this.dropped[0] !== undefined && this.dropped[0].lsn <= this.host.durableLsn) {
-      const { generation, report } = this.dropped.shift()!;
+    const before = this.#removed.length;
+    while (this.#dropped[0] !== undefined && this.#dropped[0].lsn <= this.#host.durableLsn) {
+      const { generation, report } = this.#dropped.shift()!;
       // A replica made later gets a higher generation, so nothing is ever written into the range being cleared.
-      this.clear(report.partition, generation + 1);
-      this.removed.push(report);
+      this.#clear(report.partition, generation + 1);
+      this.#removed.push(report);
     }
-    return this.removed.slice(before);
+    return this.#removed.slice(before);
   }
 
   /** What this node holds, and what this run of it has dropped. */
   reports(): ReplicaReport[] {
-    return [...this.held(), ...this.removed];
+    return [...this.held(), ...this.#removed];
   }
 
   /** What this node holds. */
@@ -219,55 +219,55 @@ export class ReplicaSet {
   onRecord(record: PartitionRecord): void {
     const own = this.byPartition.get(record.partition);
     if (own !== undefined) {
-      if (isNamed(record, own.meta.replica) && (own.usable || !this.namesNew(record)))
+      if (isNamed(record, own.meta.replica) && (own.usable || !this.#namesNew(record)))
         return own.onRecord(record);
-      if (!own.usable && this.namesNew(record)) this.drop(own, 'replaced after damage');
-      else if (mayDrop(record, own)) this.drop(own, 'no longer named');
+      if (!own.usable && this.#namesNew(record)) this.#drop(own, 'replaced after damage');
+      else if (mayDrop(record, own)) this.#drop(own, 'no longer named');
       else return own.onRecord(record);
     }
-    const fresh = this.freshName(record);
-    if (fresh !== null) this.create(record, fresh);
+    const fresh = this.#freshName(record);
+    if (fresh !== null) this.#create(record, fresh);
   }
 
-  private namesNew(record: PartitionRecord): boolean {
-    return this.freshName(record) !== null;
+  #namesNew(record: PartitionRecord): boolean {
+    return this.#freshName(record) !== null;
   }
 
   /** An id on this node that may still be created: a learner, or a voter of a partition that never had a leader. */
-  private freshName(record: PartitionRecord): string | null {
-    const { nodeId, incarnation, boot } = this.host.options;
+  #freshName(record: PartitionRecord): string | null {
+    const { nodeId, incarnation, boot } = this.#host.options;
     const run = { node: nodeId, incarnation, boot };
     const neverLed = !record.led && record.previousVoters.length === 0;
     for (const name of neverLed ? [...record.learners, ...record.voters] : record.learners) {
-      if (name.node !== nodeId || this.created.has(name.id)) continue;
+      if (name.node !== nodeId || this.#created.has(name.id)) continue;
       if (mayCreateReplica(name.id, run)) return name.id;
     }
     return null;
   }
 
-  private create(record: PartitionRecord, id: string): void {
+  #create(record: PartitionRecord, id: string): void {
     const { partition } = record;
-    this.created.add(id);
-    const meta = blankMeta(id, this.host.nextGeneration());
+    this.#created.add(id);
+    const meta = blankMeta(id, this.#host.nextGeneration());
     const start = { baseIndex: 0, baseEpoch: 0, lastIndex: 0, commitIndex: 0, logTime: 0 };
-    const log = new ReplicaLog(partition, (wal) => this.host.appendWal(wal), start, []);
-    const replica = this.add(partition, meta, log, this.blank());
+    const log = new ReplicaLog(partition, (wal) => this.#host.appendWal(wal), start, []);
+    const replica = this.#add(partition, meta, log, this.#blank());
     replica.setMeta(meta);
-    this.host.event({ level: 'info', event: 'replica_created', partition, replica: id });
+    this.#host.event({ level: 'info', event: 'replica_created', partition, replica: id });
     replica.onRecord(record);
   }
 
-  private drop(replica: Replica, reason: string): void {
+  #drop(replica: Replica, reason: string): void {
     const { partition } = replica;
     replica.retire(reason);
     this.byPartition.delete(partition);
-    const lsn = this.host.appendWal({ type: 'drop', partition });
-    this.dropped.push({
+    const lsn = this.#host.appendWal({ type: 'drop', partition });
+    this.#dropped.push({
       lsn,
       generation: replica.meta.generation,
       report: { ...replica.report(), state: 'removed' },
     });
-    this.host.event({
+    this.#host.event({
       level: 'info',
       event: 'replica_dropped',
       partition,

@@ -44,22 +44,22 @@ export class Replica {
   readonly gets: SharedGets;
   readonly localReads: LocalReads;
   readonly freshness = new Freshness();
-  private readonly follower: Follower;
+  readonly #follower: Follower;
   /** The WAL record that holds `meta`. */
-  private metaLsn = 0;
+  #metaLsn = 0;
   /** To be answered once the promise is durable, with what the log is then: an install that was under way may end first. */
-  private pendingSeal: Seal | null = null;
-  private receiver: SnapshotReceiver | null = null;
+  #pendingSeal: Seal | null = null;
+  #receiver: SnapshotReceiver | null = null;
 
   /** What the store's tables hold of its rows, about, as the node was last told. */
   rowsBytes = 0;
   /** Bytes of entries that it was filled with by the log. */
-  private logBytes = 0;
+  #logBytes = 0;
 
   /** Bytes that have come of what it is being filled with: of a snapshot, or of the log where no snapshot was needed; 0: it is not. */
   get copiedBytes(): number {
-    if (this.receiver !== null) return this.receiver.bytes;
-    return this.isLearner && this.meta.baseIndex === 0 ? this.logBytes : 0;
+    if (this.#receiver !== null) return this.#receiver.bytes;
+    return this.isLearner && this.meta.baseIndex === 0 ? this.#logBytes : 0;
   }
 
   get isLearner(): boolean {
@@ -74,15 +74,15 @@ export class Replica {
   /** Counts what has come by the log, if it is being filled. */
   took(bytes: number): void {
     if (bytes === 0 || !this.isLearner) return;
-    this.logBytes += bytes;
+    this.#logBytes += bytes;
     this.host.copies.receivedLogBytes += bytes;
   }
 
   readonly scrubs: ReplicaScrubs;
   /** The node has dropped it: late answers of the store concern nobody, least of all the partition's next replica. */
-  private retired = false;
+  #retired = false;
   /** Cleared once the switch to a snapshot is durable. */
-  private oldGeneration: { readonly lsn: number; readonly generation: number } | null = null;
+  #oldGeneration: { readonly lsn: number; readonly generation: number } | null = null;
 
   constructor(
     host: Host,
@@ -96,15 +96,15 @@ export class Replica {
     this.meta = meta;
     this.log = log;
     this.sessionLimits = sessionLimits(host.options);
-    this.machine = makeMachine(this.hooks());
-    this.follower = new Follower(this);
+    this.machine = makeMachine(this.#hooks());
+    this.#follower = new Follower(this);
     this.scrubs = new ReplicaScrubs(this);
     this.quorumReads = new QuorumReads(this, new PendingKeys(log));
     this.gets = new SharedGets(this);
     this.localReads = new LocalReads(this, this.freshness);
   }
 
-  private hooks(): MachineHooks {
+  #hooks(): MachineHooks {
     const { host, partition } = this;
     return {
       store: (effect) => host.store(effect),
@@ -140,20 +140,20 @@ export class Replica {
 
   /** The promise, and whatever else `meta` says, is fsynced. */
   get promiseDurable(): boolean {
-    return this.metaLsn <= this.host.durableLsn;
+    return this.#metaLsn <= this.host.durableLsn;
   }
 
   /** The leader that was last heard of in the promised epoch; null while this replica leads itself, or knows of none. */
   get currentLeader(): ReplicaName | null {
-    return this.follower.currentLeader;
+    return this.#follower.currentLeader;
   }
 
   /** Replaces the durable state; effective at once, relied on by others only when fsynced. */
   setMeta(meta: ReplicaMeta): void {
     assert(meta.promiseEpoch >= this.meta.promiseEpoch, 'a promise never decreases');
-    assert(!this.retired, 'a dropped replica writes nothing any more');
+    assert(!this.#retired, 'a dropped replica writes nothing any more');
     this.meta = meta;
-    this.metaLsn = this.host.appendWal({ type: 'meta', partition: this.partition, meta });
+    this.#metaLsn = this.host.appendWal({ type: 'meta', partition: this.partition, meta });
     this.host.touch(this.partition);
   }
 
@@ -174,11 +174,11 @@ export class Replica {
       this.leadership.updateMembers(record);
       return;
     }
-    this.tryLead();
+    this.#tryLead();
   }
 
   /** Leads if the record names this very process run, and the promise was made for that reservation. */
-  private tryLead(): void {
+  #tryLead(): void {
     const { record, meta, host } = this;
     const leader = record?.leader;
     if (record === null || !leader || leader.replica !== meta.replica || this.leadership !== null) return;
@@ -222,14 +222,14 @@ export class Replica {
       seal.reservationId === meta.reservationId &&
       log.lastEpoch < seal.epoch
     ) {
-      if (this.pendingSeal !== null || this.leadership !== null || this.follower.currentLeader !== null)
+      if (this.#pendingSeal !== null || this.leadership !== null || this.#follower.currentLeader !== null)
         return;
-      this.pendingSeal = seal;
+      this.#pendingSeal = seal;
       this.host.touch(this.partition);
       return;
     }
     if (seal.epoch <= meta.promiseEpoch) {
-      if (this.promiseDurable) this.host.sealReply(this.sealReply(seal, false));
+      if (this.promiseDurable) this.host.sealReply(this.#sealReply(seal, false));
       return;
     }
     this.stepDown(`sealed for epoch ${seal.epoch}`);
@@ -241,16 +241,16 @@ export class Replica {
       voters: seal.voters,
       previousVoters: seal.previousVoters,
     });
-    this.follower.reset();
-    this.pendingSeal = seal;
+    this.#follower.reset();
+    this.#pendingSeal = seal;
   }
 
   /** The promised epoch has a leader, and its log becomes ours: an answer that has not left yet would be wrong. */
   leaderHeard(): void {
-    this.pendingSeal = null;
+    this.#pendingSeal = null;
   }
 
-  private sealReply(seal: Seal, accepted: boolean): SealReply {
+  #sealReply(seal: Seal, accepted: boolean): SealReply {
     return {
       partition: this.partition,
       replica: this.meta.replica,
@@ -268,7 +268,7 @@ export class Replica {
   adopt(epoch: number, from: Pick<ReplicaMeta, 'configuration' | 'voters' | 'previousVoters'>): void {
     assert(epoch > this.meta.promiseEpoch, 'only a higher epoch is adopted');
     this.stepDown(`epoch ${epoch} has a leader`);
-    this.pendingSeal = null;
+    this.#pendingSeal = null;
     this.setMeta({
       ...this.meta,
       promiseEpoch: epoch,
@@ -277,7 +277,7 @@ export class Replica {
       voters: from.voters,
       previousVoters: from.previousVoters,
     });
-    this.follower.reset();
+    this.#follower.reset();
   }
 
   // ---------------------------------------------------------------- peers
@@ -290,13 +290,13 @@ export class Replica {
     switch (message.body) {
       case 'append':
         assert(leadership === null || leadership.epoch !== epoch, 'one leader per epoch');
-        return this.follower.onAppend({ id: from, node }, epoch, message.append!);
+        return this.#follower.onAppend({ id: from, node }, epoch, message.append!);
       case 'confirm':
-        return this.follower.onConfirm({ id: from, node }, epoch, message.confirm!);
+        return this.#follower.onConfirm({ id: from, node }, epoch, message.confirm!);
       case 'snapshotOffer':
-        return this.onOffer({ id: from, node }, epoch, message);
+        return this.#onOffer({ id: from, node }, epoch, message);
       case 'snapshotChunk':
-        return this.receiver?.chunk(message.snapshotChunk!);
+        return this.#receiver?.chunk(message.snapshotChunk!);
       case 'scrub':
         return this.scrubs.onMessage(from, epoch, message.scrub!);
       case 'probe':
@@ -304,12 +304,12 @@ export class Replica {
       case 'probeReply':
         return this.quorumReads.onReply(from, epoch, message.probeReply!);
       case 'copyOrder':
-        if (leadership === null) return this.passOn(message);
+        if (leadership === null) return this.#passOn(message);
         return leadership?.copies.onOrder({ replica: { id: from, node }, epoch }, message.copyOrder!);
       case 'copyReply':
         return leadership?.salts.onReply({ id: from, node }, epoch, message.copyReply!);
       case 'counterOrder':
-        if (leadership === null) return this.passOn(message);
+        if (leadership === null) return this.#passOn(message);
         return leadership?.subs.onOrder({ replica: { id: from, node }, epoch }, message.counterOrder!);
       case 'counterReply':
         return leadership?.counters.onReply(message.counterReply!);
@@ -321,7 +321,7 @@ export class Replica {
     else if (message.body === 'snapshotPull') leadership.onSnapshotPull(from, message.snapshotPull!);
   }
 
-  private passOn(message: PeerMessage): void {
+  #passOn(message: PeerMessage): void {
     const leader = this.currentLeader;
     const order = passedOrder(message, leader);
     if (order !== null) this.host.relay(leader!.node, order);
@@ -329,24 +329,24 @@ export class Replica {
 
   // ---------------------------------------------------------------- snapshots
 
-  private onOffer(leader: { id: string; node: string }, epoch: number, message: PeerMessage): void {
+  #onOffer(leader: { id: string; node: string }, epoch: number, message: PeerMessage): void {
     const offer = message.snapshotOffer!;
     if (epoch !== this.meta.promiseEpoch || this.leadership !== null) return;
-    if (this.receiver?.offer.snapshot === offer.snapshot) return this.receiver.offeredAgain();
+    if (this.#receiver?.offer.snapshot === offer.snapshot) return this.#receiver.offeredAgain();
     this.endInstall('a newer snapshot is offered');
-    if (offer.index <= this.log.commitIndex) return this.follower.offerRefused(leader);
+    if (offer.index <= this.log.commitIndex) return this.#follower.offerRefused(leader);
     // The store must never meet a full disk; the offer is repeated.
     if (this.host.diskFull || !this.hasRoomForCopy) return;
-    this.receiver = new SnapshotReceiver(this, this.host, leader, epoch, offer);
+    this.#receiver = new SnapshotReceiver(this, this.host, leader, epoch, offer);
     const { index } = offer;
     this.host.event({ level: 'info', event: 'snapshot_started', partition: this.partition, index });
   }
 
   /** Gives up an install under way. */
   endInstall(reason: string): void {
-    if (this.receiver === null) return;
-    this.receiver.close();
-    this.receiver = null;
+    if (this.#receiver === null) return;
+    this.#receiver.close();
+    this.#receiver = null;
     this.host.event({ level: 'info', event: 'snapshot_given_up', partition: this.partition, reason });
   }
 
@@ -357,12 +357,12 @@ export class Replica {
     if (mark.index <= this.log.commitIndex || this.leadership !== null) {
       return this.endInstall('the log has overtaken the snapshot');
     }
-    const { receiver } = this;
+    const receiver = this.#receiver;
     assert(receiver !== null, 'what is installed was being received');
-    this.receiver = null;
+    this.#receiver = null;
     const old = this.meta.generation;
     if (this.log.epochAt(mark.index) !== mark.epoch && this.log.lastIndex > this.log.commitIndex) {
-      this.follower.noteLost(this.log.truncate(this.log.commitIndex), (entry) => sessions.holds(entry));
+      this.#follower.noteLost(this.log.truncate(this.log.commitIndex), (entry) => sessions.holds(entry));
     }
     assert(
       this.meta.promiseEpoch >= mark.epoch,
@@ -372,9 +372,9 @@ export class Replica {
     this.log.rebase(mark.index, mark.epoch, mark.logTime);
     this.scrubs.close();
     this.machine.close();
-    this.machine = new Machine(this.partition, generation, state, this.hooks());
-    this.oldGeneration = { lsn: this.metaLsn, generation: old };
-    this.follower.installed(receiver.leader, receiver.epoch, mark.index);
+    this.machine = new Machine(this.partition, generation, state, this.#hooks());
+    this.#oldGeneration = { lsn: this.#metaLsn, generation: old };
+    this.#follower.installed(receiver.leader, receiver.epoch, mark.index);
     this.host.event({
       level: 'info',
       event: 'snapshot_installed',
@@ -406,17 +406,17 @@ export class Replica {
 
   /** Stops counting: answers and confirms nothing until it has been replaced. */
   markDamaged(reason: string): void {
-    if (!this.usable || this.retired) return;
+    if (!this.usable || this.#retired) return;
     this.scrubs.metDamage();
     this.stepDown(`damaged: ${reason}`);
     this.endInstall('damaged');
-    this.pendingSeal = null;
-    this.endReads();
+    this.#pendingSeal = null;
+    this.#endReads();
     this.setMeta({ ...this.meta, damaged: true });
     this.host.event({ level: 'error', event: 'replica_damaged', partition: this.partition, reason });
   }
 
-  private endReads(): void {
+  #endReads(): void {
     this.quorumReads.end();
     this.localReads.close();
     this.gets.end();
@@ -424,8 +424,8 @@ export class Replica {
 
   /** Ends for good: the node drops this replica. */
   retire(reason: string): void {
-    this.retired = true;
-    this.endReads();
+    this.#retired = true;
+    this.#endReads();
     this.stepDown(reason);
     this.endInstall(reason);
     this.scrubs.close();
@@ -436,9 +436,9 @@ export class Replica {
 
   /** The WAL is durable further. */
   onDurable(): void {
-    if (this.oldGeneration !== null && this.oldGeneration.lsn <= this.host.durableLsn) {
-      this.host.store({ kind: 'clear', ...storeRange(this.partition, this.oldGeneration.generation) });
-      this.oldGeneration = null;
+    if (this.#oldGeneration !== null && this.#oldGeneration.lsn <= this.host.durableLsn) {
+      this.host.store({ kind: 'clear', ...storeRange(this.partition, this.#oldGeneration.generation) });
+      this.#oldGeneration = null;
     }
     this.log.advanceDurable(this.host.durableLsn);
     this.leadership?.durable();
@@ -447,7 +447,7 @@ export class Replica {
 
   /** Waits for an fsync: a record of it is not durable yet. */
   get awaitsDurable(): boolean {
-    return this.log.durableIndex < this.log.lastIndex || !this.promiseDurable || this.oldGeneration !== null;
+    return this.log.durableIndex < this.log.lastIndex || !this.promiseDurable || this.#oldGeneration !== null;
   }
 
   tick(): void {
@@ -455,30 +455,30 @@ export class Replica {
     this.leadership?.tick();
     this.quorumReads.tick();
     this.localReads.tick();
-    this.receiver?.tick();
+    this.#receiver?.tick();
     this.scrubs.tick();
   }
 
   /** Carries out what has become due through the events since the last flush. */
   flush(): void {
     if (!this.usable) return;
-    if (this.pendingSeal !== null && this.promiseDurable) {
+    if (this.#pendingSeal !== null && this.promiseDurable) {
       if (this.log.lastEpoch < this.meta.promiseEpoch)
-        this.host.sealReply(this.sealReply(this.pendingSeal, true));
-      this.pendingSeal = null;
+        this.host.sealReply(this.#sealReply(this.#pendingSeal, true));
+      this.#pendingSeal = null;
     }
-    this.tryLead();
-    this.decide();
+    this.#tryLead();
+    this.#decide();
     this.leadership?.reads.serve();
     this.localReads.serve();
     this.quorumReads.serve();
     this.quorumReads.flush();
     this.leadership?.flush();
-    this.follower.flush();
+    this.#follower.flush();
     this.gets.flush();
   }
 
-  private decide(): void {
+  #decide(): void {
     const { log } = this;
     const limit = Math.min(log.commitIndex, log.durableIndex);
     if (limit <= this.machine.decidedIndex) return;

@@ -49,32 +49,32 @@ interface Known {
 
 /** The policy of one node. */
 export class SaltPolicy {
-  private readonly host: PolicyHost;
-  private lookAt = 0;
+  readonly #host: PolicyHost;
+  #lookAt = 0;
   /** Keys that may be salted soon, and keys that are salted: by user key (latin1). */
-  private hot = new Map<string, number>();
-  private salted = new Map<string, Known>();
+  #hot = new Map<string, number>();
+  #salted = new Map<string, Known>();
 
   constructor(host: PolicyHost) {
-    this.host = host;
+    this.#host = host;
   }
 
   tick(now: number): void {
-    if (now < this.lookAt) return;
-    this.lookAt = now + LOOK_MS;
-    this.follow(now);
-    if (this.host.options.saltReadsPerSecond > 0) this.find(now);
+    if (now < this.#lookAt) return;
+    this.#lookAt = now + LOOK_MS;
+    this.#follow(now);
+    if (this.#host.options.saltReadsPerSecond > 0) this.#find(now);
   }
 
   /** Looks for keys that have become hot. */
-  private find(now: number): void {
-    const { host } = this;
+  #find(now: number): void {
+    const host = this.#host;
     // Mostly there is none: then nothing is put in order.
-    if (host.hot.mostLed() < host.options.saltReadsPerSecond) return this.hot.clear();
+    if (host.hot.mostLed() < host.options.saltReadsPerSecond) return this.#hot.clear();
     const report = host.hot.report(KEYS);
     const least = SHARE_MIN * (report.reads + report.writes);
-    const before = this.hot;
-    this.hot = new Map();
+    const before = this.#hot;
+    this.#hot = new Map();
     for (const { keyspace, key, reads, writes, led } of report.keys) {
       const partition = partitionOf(key, host.partitionCount);
       const leadership = host.leadershipOf(partition);
@@ -84,30 +84,30 @@ export class SaltPolicy {
       if (!isHot || writes * HOT_READS > led || writes > HOT_WRITES) continue;
       const text = Buffer.from(name).toString('latin1');
       const since = before.get(text) ?? now;
-      if (now - since >= HOT_MS) leadership.salts.adapt(name, this.copiesFor(led));
-      else this.hot.set(text, since);
+      if (now - since >= HOT_MS) leadership.salts.adapt(name, this.#copiesFor(led));
+      else this.#hot.set(text, since);
     }
   }
 
   /** So many that none of them is asked more often than the bound. */
-  private copiesFor(reads: number): number {
-    return Math.min(SALT_COPIES_MAX, Math.ceil(reads / this.host.options.saltReadsPerSecond));
+  #copiesFor(reads: number): number {
+    return Math.min(SALT_COPIES_MAX, Math.ceil(reads / this.#host.options.saltReadsPerSecond));
   }
 
   /** Looks after the keys that are salted. */
-  private follow(now: number): void {
-    const before = this.salted;
-    this.salted = new Map();
-    for (const leadership of this.host.leaderships()) {
+  #follow(now: number): void {
+    const before = this.#salted;
+    this.#salted = new Map();
+    for (const leadership of this.#host.leaderships()) {
       for (const { key, partitions, automatic, copyReads } of leadership.salts.takeReads()) {
         const text = Buffer.from(key).toString('latin1');
         const known = before.get(text) ?? { since: now, copyReads };
         known.copyReads += NEWEST * (copyReads - known.copyReads);
-        this.salted.set(text, known);
+        this.#salted.set(text, known);
         const { keyspace, key: own } = splitUserKey(key);
-        const rates = this.host.hot.ratesOf(keyspace, own);
-        const isCool = automatic && this.isCool(rates, known.copyReads);
-        const isCrowded = this.isCrowded(partitions);
+        const rates = this.#host.hot.ratesOf(keyspace, own);
+        const isCool = automatic && this.#isCool(rates, known.copyReads);
+        const isCrowded = this.#isCrowded(partitions);
         if (!isCool && !isCrowded) known.since = now;
         else if (now - known.since >= COOL_MS) {
           known.since = now;
@@ -117,15 +117,15 @@ export class SaltPolicy {
     }
   }
 
-  private isCool({ led, writes }: { readonly led: number } & Rates, copyReads: number): boolean {
+  #isCool({ led, writes }: { readonly led: number } & Rates, copyReads: number): boolean {
     const all = led + copyReads;
-    const isRead = all >= COOL_PART * this.host.options.saltReadsPerSecond;
+    const isRead = all >= COOL_PART * this.#host.options.saltReadsPerSecond;
     return !isRead || writes * COOL_READS > all || writes > COOL_WRITES;
   }
 
   /** Whether two of the copies, or one and the key itself, are on one node, although another node leads something. */
-  private isCrowded(partitions: readonly number[]): boolean {
-    const nodes = partitions.map((partition) => this.host.recordOf(partition)?.leader?.node ?? '');
-    return new Set([this.host.options.nodeId, ...nodes]).size < nodes.length + 1;
+  #isCrowded(partitions: readonly number[]): boolean {
+    const nodes = partitions.map((partition) => this.#host.recordOf(partition)?.leader?.node ?? '');
+    return new Set([this.#host.options.nodeId, ...nodes]).size < nodes.length + 1;
   }
 }

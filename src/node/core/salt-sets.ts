@@ -71,40 +71,40 @@ export function isSubSet(set: SaltSet | undefined): set is SubSet {
 /** The salted keys of one copy of a partition. */
 export class SaltSets {
   /** By user key (latin1). */
-  private readonly sets = new Map<string, SaltSet>();
+  readonly #sets = new Map<string, SaltSet>();
   /** Sets of sub-counters that have come or gone. */
   revision = 0;
 
   get size(): number {
-    return this.sets.size;
+    return this.#sets.size;
   }
 
   /** The key has this set from now on. */
   set(key: Uint8Array, set: SaltSet): void {
     const name = toLatin1(key);
-    if (set.counter !== null || isSubSet(this.sets.get(name))) this.revision++;
-    if (set.partitions.length === 0) this.sets.delete(name);
-    else this.sets.set(name, set);
+    if (set.counter !== null || isSubSet(this.#sets.get(name))) this.revision++;
+    if (set.partitions.length === 0) this.#sets.delete(name);
+    else this.#sets.set(name, set);
   }
 
   has(key: Uint8Array): boolean {
-    return this.sets.has(toLatin1(key));
+    return this.#sets.has(toLatin1(key));
   }
 
   /** The sub-counters of a key; null: it has none. */
   subSetOf(key: Uint8Array): SubSet | null {
-    const set = this.sets.size === 0 ? undefined : this.sets.get(toLatin1(key));
+    const set = this.#sets.size === 0 ? undefined : this.#sets.get(toLatin1(key));
     return isSubSet(set) ? set : null;
   }
 
   /** User keys (latin1) and their sets. */
   all(): IterableIterator<[string, SaltSet]> {
-    return this.sets.entries();
+    return this.#sets.entries();
   }
 
   /** Encodes all, per key: u32 length of the key, u32 of the set, key, set. Nothing where no key is salted. */
   encode(): Buffer {
-    const parts = [...this.sets].flatMap(([name, set]) => {
+    const parts = [...this.#sets].flatMap(([name, set]) => {
       const key = Buffer.from(name, 'latin1');
       const encoded = encodeSet(set);
       const head = Buffer.alloc(8);

@@ -31,58 +31,58 @@ export interface ScrubReader {
 export class ScrubBook {
   /** Bytes of rows that scrubs have read here since this process began. */
   bytesRead = 0;
-  private readonly rate: number;
-  private readonly chunk: number;
-  private tokens: number;
-  private refilledAt = 0;
+  readonly #rate: number;
+  readonly #chunk: number;
+  #tokens: number;
+  #refilledAt = 0;
   /** In the order of their starts, in which they may read: the oldest one holds its view open the longest. */
-  private readonly active = new Set<ScrubReader>();
-  private rounds = 0;
+  readonly #active = new Set<ScrubReader>();
+  #rounds = 0;
   /** What was asked for, by run; the statuses change as the rounds go on. */
-  private readonly runs = new Map<number, readonly PartitionScrub[]>();
-  private readonly replicas: ReadonlyMap<number, Replica>;
-  private nextRun: number;
+  readonly #runs = new Map<number, readonly PartitionScrub[]>();
+  readonly #replicas: ReadonlyMap<number, Replica>;
+  #nextRun: number;
 
   constructor(
     options: { readonly boot: number; readonly scrubBytesPerSecond: number },
     replicas: ReadonlyMap<number, Replica>,
   ) {
-    this.rate = options.scrubBytesPerSecond;
-    const perTick = (this.rate * TICK_MS) / 1_000;
-    this.chunk = Math.floor(Math.min(SCRUB_CHUNK_BYTES_MAX, Math.max(SCRUB_CHUNK_BYTES_MIN, perTick)));
-    this.tokens = this.chunk;
-    this.replicas = replicas;
-    this.nextRun = options.boot * RUNS_PER_BOOT + 1;
+    this.#rate = options.scrubBytesPerSecond;
+    const perTick = (this.#rate * TICK_MS) / 1_000;
+    this.#chunk = Math.floor(Math.min(SCRUB_CHUNK_BYTES_MAX, Math.max(SCRUB_CHUNK_BYTES_MIN, perTick)));
+    this.#tokens = this.#chunk;
+    this.#replicas = replicas;
+    this.#nextRun = options.boot * RUNS_PER_BOOT + 1;
   }
 
   // ---------------------------------------------------------------- the rate
 
   enter(scrubber: ScrubReader): void {
-    this.active.add(scrubber);
+    this.#active.add(scrubber);
   }
 
   /** Its end; `granted` is what it may still have read. */
   leave(scrubber: ScrubReader, granted: number): void {
-    this.active.delete(scrubber);
-    this.tokens += granted;
+    this.#active.delete(scrubber);
+    this.#tokens += granted;
   }
 
   /** A page has come. */
   read(granted: number, bytes: number): void {
-    this.tokens += granted - bytes;
+    this.#tokens += granted - bytes;
     this.bytesRead += bytes;
   }
 
   /** Gives leave for as many chunks as the rate allows; before the replicas tick. */
   tick(now: number): void {
-    const most = Math.max(this.rate * BURST, this.chunk);
-    this.tokens = Math.min(most, this.tokens + (this.rate * (now - this.refilledAt)) / 1_000);
-    this.refilledAt = now;
-    for (const scrubber of this.active) {
-      if (this.tokens < this.chunk) return;
+    const most = Math.max(this.#rate * BURST, this.#chunk);
+    this.#tokens = Math.min(most, this.#tokens + (this.#rate * (now - this.#refilledAt)) / 1_000);
+    this.#refilledAt = now;
+    for (const scrubber of this.#active) {
+      if (this.#tokens < this.#chunk) return;
       if (!scrubber.ready) continue;
-      this.tokens -= this.chunk;
-      scrubber.grant(this.chunk);
+      this.#tokens -= this.#chunk;
+      scrubber.grant(this.#chunk);
     }
   }
 
@@ -90,39 +90,39 @@ export class ScrubBook {
 
   /** Whether one more may begin; it must end its turn. */
   takeTurn(): boolean {
-    if (this.rounds >= SCRUB_ROUNDS_MAX) return false;
-    this.rounds += 1;
+    if (this.#rounds >= SCRUB_ROUNDS_MAX) return false;
+    this.#rounds += 1;
     return true;
   }
 
   endTurn(): void {
-    this.rounds -= 1;
+    this.#rounds -= 1;
   }
 
   // ---------------------------------------------------------------- on demand
 
   /** Asks for a scrub of partitions, none: of all that are led here. Returns the number to ask with how it stands. */
   begin(partitions: readonly number[]): number {
-    const led = [...this.replicas.values()].filter(({ leadership }) => leadership !== null);
+    const led = [...this.#replicas.values()].filter(({ leadership }) => leadership !== null);
     const wanted = partitions.length > 0 ? new Set(partitions) : led.map(({ partition }) => partition);
-    const run = this.nextRun++;
-    this.runs.set(
+    const run = this.#nextRun++;
+    this.#runs.set(
       run,
-      Array.from(wanted, (partition) => this.ask(partition)),
+      Array.from(wanted, (partition) => this.#ask(partition)),
     );
-    const [oldest] = this.runs.keys();
-    if (this.runs.size > SCRUB_RUNS_MAX && oldest !== undefined) this.runs.delete(oldest);
+    const [oldest] = this.#runs.keys();
+    if (this.#runs.size > SCRUB_RUNS_MAX && oldest !== undefined) this.#runs.delete(oldest);
     return run;
   }
 
-  private ask(partition: number): PartitionScrub {
-    const leadership = this.replicas.get(partition)?.leadership;
+  #ask(partition: number): PartitionScrub {
+    const leadership = this.#replicas.get(partition)?.leadership;
     if (leadership) return leadership.scrubs.ask();
     return { ...blankScrub(partition), state: 'SCRUB_UNAVAILABLE', reason: 'this node does not lead it' };
   }
 
   /** How the scrubs of a run stand; null if it is not known. */
   tell(run: number): readonly PartitionScrub[] | null {
-    return this.runs.get(run) ?? null;
+    return this.#runs.get(run) ?? null;
   }
 }

@@ -54,57 +54,57 @@ const REQUEST_BYTES = 40;
 
 /** The deduplication table of one partition. */
 export class Sessions {
-  private readonly sessions = new Map<string, Session>();
-  private readonly limits: SessionLimits;
-  private remembered = 0;
+  readonly #sessions = new Map<string, Session>();
+  readonly #limits: SessionLimits;
+  #remembered = 0;
 
   constructor(limits: SessionLimits) {
-    this.limits = limits;
+    this.#limits = limits;
   }
 
   get size(): number {
-    return this.sessions.size;
+    return this.#sessions.size;
   }
 
   /** What the table weighs in memory, bytes. */
   get weight(): number {
-    return this.sessions.size * SESSION_BYTES + this.remembered * REQUEST_BYTES;
+    return this.#sessions.size * SESSION_BYTES + this.#remembered * REQUEST_BYTES;
   }
 
   /** Remembered requests of all sessions. */
   get requests(): number {
-    return this.remembered;
+    return this.#remembered;
   }
 
   /** Whether the client has a session. */
   has(client: string): boolean {
-    return this.sessions.has(client);
+    return this.#sessions.has(client);
   }
 
   /** Whether this very entry has taken effect here and is still remembered. */
   holds(entry: Entry): boolean {
     const { requestId, index } = entry;
     if (requestId === null) return false;
-    const seen = this.sessions.get(requestId.client)?.seen.get(requestId.sequence);
+    const seen = this.#sessions.get(requestId.client)?.seen.get(requestId.sequence);
     return seen !== undefined && Math.floor(seen / 2) === index;
   }
 
   /** Tells what would happen to a request at log time `now`; changes nothing. */
   lookup(id: RequestId, now: number): Lookup {
-    const session = this.sessions.get(id.client);
+    const session = this.#sessions.get(id.client);
     if (session === undefined) {
       // A request without a time is never let in, with a session or without: a retry of it could not be refused later.
       if (id.sessionTime === 0) return { kind: 'unknown' };
-      if (now - id.sessionTime > this.limits.windowMs) return { kind: 'expired' };
-      if (this.sessions.size >= this.limits.sessionsMax) return { kind: 'full' };
+      if (now - id.sessionTime > this.#limits.windowMs) return { kind: 'expired' };
+      if (this.#sessions.size >= this.#limits.sessionsMax) return { kind: 'full' };
       return { kind: 'new' };
     }
     const seen = session.seen.get(id.sequence);
     if (seen !== undefined) return { kind: 'seen', index: Math.floor(seen / 2), stored: seen % 2 === 1 };
     if (id.sessionTime === 0) return { kind: 'unknown' };
-    if (session.openedAt - id.sessionTime > this.limits.windowMs) return { kind: 'expired' };
+    if (session.openedAt - id.sessionTime > this.#limits.windowMs) return { kind: 'expired' };
     if (id.sequence < session.lowWater) return { kind: 'expired' };
-    if (id.sequence - Math.max(session.lowWater, id.lowWater) >= this.limits.sequencesMax * 2)
+    if (id.sequence - Math.max(session.lowWater, id.lowWater) >= this.#limits.sequencesMax * 2)
       return { kind: 'expired' };
     return { kind: 'new' };
   }
@@ -114,25 +114,25 @@ export class Sessions {
    * new. Returns the released sequences whose results are rows in the store.
    */
   record(id: RequestId, index: number, stored: boolean, now: number): number[] {
-    let session = this.sessions.get(id.client);
+    let session = this.#sessions.get(id.client);
     if (session === undefined) {
       session = { lowWater: 1, lastUse: now, openedAt: now, seen: new Map() };
-      this.sessions.set(id.client, session);
+      this.#sessions.set(id.client, session);
     }
     session.lastUse = Math.max(session.lastUse, now);
     session.seen.set(id.sequence, index * 2 + (stored ? 1 : 0));
-    this.remembered++;
-    return this.raiseLowWater(session, Math.min(id.lowWater, id.sequence));
+    this.#remembered++;
+    return this.#raiseLowWater(session, Math.min(id.lowWater, id.sequence));
   }
 
-  private raiseLowWater(session: Session, lowWater: number): number[] {
+  #raiseLowWater(session: Session, lowWater: number): number[] {
     const { seen } = session;
     const released: number[] = [];
     const release = (sequence: number): void => {
       const value = seen.get(sequence);
       if (value === undefined) return;
       seen.delete(sequence);
-      this.remembered--;
+      this.#remembered--;
       if (value % 2 === 1) released.push(sequence);
     };
     const from = session.lowWater;
@@ -150,10 +150,10 @@ export class Sessions {
   /** Drops sessions last used before `before`. Returns what they had stored as rows. */
   expire(before: number): { client: string; sequence: number }[] {
     const released: { client: string; sequence: number }[] = [];
-    for (const [client, session] of this.sessions) {
+    for (const [client, session] of this.#sessions) {
       if (session.lastUse >= before) continue;
-      this.sessions.delete(client);
-      this.remembered -= session.seen.size;
+      this.#sessions.delete(client);
+      this.#remembered -= session.seen.size;
       for (const [sequence, value] of session.seen) if (value % 2 === 1) released.push({ client, sequence });
     }
     return released;
@@ -161,14 +161,14 @@ export class Sessions {
 
   /** Tells whether a session was last used before `before`. */
   hasIdle(before: number): boolean {
-    for (const session of this.sessions.values()) if (session.lastUse < before) return true;
+    for (const session of this.#sessions.values()) if (session.lastUse < before) return true;
     return false;
   }
 
   /** Encodes the table as of `index`. */
   encode(index: number): Buffer {
     const rows: unknown[] = [];
-    for (const [client, session] of this.sessions) {
+    for (const [client, session] of this.#sessions) {
       const { lowWater, lastUse, openedAt, seen } = session;
       rows.push([Buffer.from(client, 'latin1'), lowWater, lastUse, openedAt, [...seen].flat()]);
     }
@@ -187,8 +187,8 @@ export class Sessions {
     for (const [client, lowWater, lastUse, openedAt, flat] of rows) {
       const seen = new Map<number, number>();
       for (let i = 0; i < flat.length; i += 2) seen.set(flat[i]!, flat[i + 1]!);
-      sessions.sessions.set(client.toString('latin1'), { lowWater, lastUse, openedAt, seen });
-      sessions.remembered += seen.size;
+      sessions.#sessions.set(client.toString('latin1'), { lowWater, lastUse, openedAt, seen });
+      sessions.#remembered += seen.size;
     }
     return { sessions, index };
   }

@@ -54,24 +54,24 @@ export function chunkChecksum(keys: readonly Uint8Array[], values: readonly Uint
 /** Serves one snapshot to one replica. */
 export class SnapshotSender {
   readonly id: string;
-  private readonly leadership: Leadership;
-  private readonly to: ReplicaName;
-  private view: StoreView | null = null;
-  private mark: AppliedMark | null = null;
-  private generation = 0;
-  private closed = false;
-  private lastPullAt: number;
-  private lastOfferAt = Number.NEGATIVE_INFINITY;
-  private pulled = false;
-  private waiting: SnapshotPull | null = null;
-  private reading = false;
-  private sentAll = false;
+  readonly #leadership: Leadership;
+  readonly #to: ReplicaName;
+  #view: StoreView | null = null;
+  #mark: AppliedMark | null = null;
+  #generation = 0;
+  #closed = false;
+  #lastPullAt: number;
+  #lastOfferAt = Number.NEGATIVE_INFINITY;
+  #pulled = false;
+  #waiting: SnapshotPull | null = null;
+  #reading = false;
+  #sentAll = false;
 
   constructor(leadership: Leadership, to: ReplicaName) {
-    this.leadership = leadership;
-    this.to = to;
+    this.#leadership = leadership;
+    this.#to = to;
     this.id = leadership.host.uniqueId();
-    this.lastPullAt = leadership.host.now;
+    this.#lastPullAt = leadership.host.now;
   }
 
   /** Answers a pull of a snapshot that does not exist any more. */
@@ -81,105 +81,105 @@ export class SnapshotSender {
 
   /** The last entry that the snapshot holds; undefined before it is open. */
   get index(): number | undefined {
-    return this.mark?.index;
+    return this.#mark?.index;
   }
 
   /** The same once the last chunk has been sent. */
   get sentIndex(): number | undefined {
-    return this.sentAll ? this.index : undefined;
+    return this.#sentAll ? this.index : undefined;
   }
 
   /** Opens the view and offers it. */
   start(): void {
-    const { machine, meta } = this.leadership.replica;
+    const { machine, meta } = this.#leadership.replica;
     // The receiver would call lost keys absent. It is tried again, and goes once they are given up.
     if (meta.lost !== undefined) return;
-    this.generation = machine.generation;
+    this.#generation = machine.generation;
     machine.openView(true, (error, mark, view) => {
       if (error !== null || view === undefined) {
-        this.closed = true;
+        this.#closed = true;
         return;
       }
-      this.lastPullAt = this.leadership.host.now;
-      if (this.closed) return this.leadership.host.store({ kind: 'closeView', view });
-      this.view = view;
-      this.mark = mark;
-      this.offer();
+      this.#lastPullAt = this.#leadership.host.now;
+      if (this.#closed) return this.#leadership.host.store({ kind: 'closeView', view });
+      this.#view = view;
+      this.#mark = mark;
+      this.#offer();
     });
   }
 
-  private offer(): void {
-    if (this.mark === null) return;
-    this.lastOfferAt = this.leadership.host.now;
-    this.leadership.send(this.to, {
+  #offer(): void {
+    if (this.#mark === null) return;
+    this.#lastOfferAt = this.#leadership.host.now;
+    this.#leadership.send(this.#to, {
       body: 'snapshotOffer',
       snapshotOffer: {
         snapshot: this.id,
-        index: this.mark.index,
-        indexEpoch: this.mark.epoch,
-        configuration: this.leadership.replica.meta.configuration,
+        index: this.#mark.index,
+        indexEpoch: this.#mark.epoch,
+        configuration: this.#leadership.replica.meta.configuration,
       },
     });
   }
 
   /** Serves a pull now or when the budget allows. */
   pull(pull: SnapshotPull): void {
-    this.lastPullAt = this.leadership.host.now;
-    this.pulled = true;
-    this.waiting = pull;
-    this.serve();
+    this.#lastPullAt = this.#leadership.host.now;
+    this.#pulled = true;
+    this.#waiting = pull;
+    this.#serve();
   }
 
-  private serve(): void {
-    const { host, replica } = this.leadership;
-    const pull = this.waiting;
-    if (pull === null || this.view === null || this.reading) return;
+  #serve(): void {
+    const { host, replica } = this.#leadership;
+    const pull = this.#waiting;
+    if (pull === null || this.#view === null || this.#reading) return;
     const record = host.recordOf(replica.partition);
-    const moves = record !== undefined && isMove(record, this.to);
+    const moves = record !== undefined && isMove(record, this.#to);
     const room = host.copies.chunkBytes(moves);
     if (!host.copies.send(room, moves, this)) {
       // Waiting for its turn is no silence: the receiver, which hears of the snapshot, has patience.
-      if (host.now - this.lastOfferAt >= WAITING_MS) this.offer();
+      if (host.now - this.#lastOfferAt >= WAITING_MS) this.#offer();
       return;
     }
-    this.waiting = null;
-    this.reading = true;
-    const { from: start } = storeRange(replica.partition, this.generation);
+    this.#waiting = null;
+    this.#reading = true;
+    const { from: start } = storeRange(replica.partition, this.#generation);
     // Outcomes go with the log, of which the receiver has nothing before the snapshot.
-    const { from: to } = storeRange(replica.partition, this.generation, TABLE_OUTCOMES);
+    const { from: to } = storeRange(replica.partition, this.#generation, TABLE_OUTCOMES);
     const from =
-      pull.cursor.byteLength === 0 ? start : absoluteKey(replica.partition, this.generation, pull.cursor);
+      pull.cursor.byteLength === 0 ? start : absoluteKey(replica.partition, this.#generation, pull.cursor);
     host.store({
       kind: 'readView',
-      view: this.view,
+      view: this.#view,
       from,
       to,
       bytesMax: room,
       done: (error, result) => {
-        this.reading = false;
-        if (this.closed) return;
+        this.#reading = false;
+        if (this.#closed) return;
         if (error !== null) return replica.readFailed('a snapshot', error);
-        if (result === undefined || !this.verify(result.rows)) return;
-        host.copies.sentLess(room - this.sendChunk(pull, result.rows, result.more), moves);
-        this.serve();
+        if (result === undefined || !this.#verify(result.rows)) return;
+        host.copies.sentLess(room - this.#sendChunk(pull, result.rows, result.more), moves);
+        this.#serve();
       },
     });
   }
 
   /** Nothing else would find a rotten row before it has replaced the good ones of the others. */
-  private verify(rows: readonly StoreRow[]): boolean {
+  #verify(rows: readonly StoreRow[]): boolean {
     try {
       for (const { key, value } of rows) verifyRow(relativeKey(key), value);
       return true;
     } catch (error) {
       if (!(error instanceof DamagedRowError)) throw error;
-      this.leadership.replica.markDamaged(`found in a snapshot: ${error.message}`);
+      this.#leadership.replica.markDamaged(`found in a snapshot: ${error.message}`);
       return false;
     }
   }
 
   /** Returns the bytes of its rows. */
-  private sendChunk(pull: SnapshotPull, rows: readonly StoreRow[], more: boolean): number {
+  #sendChunk(pull: SnapshotPull, rows: readonly StoreRow[], more: boolean): number {
     const keys = rows.map((row) => relativeKey(row.key));
     const values = rows.map((row) => row.value);
     const last = keys[keys.length - 1];
@@ -191,46 +191,46 @@ export class SnapshotSender {
       done: !more,
       checksum: chunkChecksum(keys, values),
     };
-    this.sentAll ||= chunk.done;
+    this.#sentAll ||= chunk.done;
     const bytes = rowBytes(keys, values);
-    this.leadership.host.copies.sentBytes += bytes;
-    this.leadership.send(this.to, { body: 'snapshotChunk', snapshotChunk: chunk });
+    this.#leadership.host.copies.sentBytes += bytes;
+    this.#leadership.send(this.#to, { body: 'snapshotChunk', snapshotChunk: chunk });
     return bytes;
   }
 
   /** The link came up anew: a receiver that is still at it pulls on, one that has restarted must be told again. */
   offerAgain(): void {
-    if (this.closed || this.view === null) return;
-    this.pulled = false;
-    this.lastPullAt = this.leadership.host.now;
-    this.offer();
+    if (this.#closed || this.#view === null) return;
+    this.#pulled = false;
+    this.#lastPullAt = this.#leadership.host.now;
+    this.#offer();
   }
 
   /** The receiver has answered that it does not hold it. It may be installing, and then ignores the offer, or have given up. */
   notHeld(): void {
-    if (this.sentAll && this.leadership.host.now - this.lastOfferAt >= OFFER_MS) this.offer();
+    if (this.#sentAll && this.#leadership.host.now - this.#lastOfferAt >= OFFER_MS) this.#offer();
   }
 
   /** Repeats the offer until it is taken. Returns true when the snapshot has been given up. */
   tick(): boolean {
-    const { now } = this.leadership.host;
-    if (this.closed) return true;
-    const patience = this.pulled ? SILENT_MS : OFFER_MS;
-    if (this.mayOffer(now) && now - this.lastOfferAt >= patience) this.offer();
-    this.serve();
-    return now - this.lastPullAt > (this.pulled ? IDLE_MS : OFFER_GIVE_UP_MS);
+    const { now } = this.#leadership.host;
+    if (this.#closed) return true;
+    const patience = this.#pulled ? SILENT_MS : OFFER_MS;
+    if (this.#mayOffer(now) && now - this.#lastOfferAt >= patience) this.#offer();
+    this.#serve();
+    return now - this.#lastPullAt > (this.#pulled ? IDLE_MS : OFFER_GIVE_UP_MS);
   }
 
   /** Not taken up yet, or nothing has been asked for since the last chunk. What all was sent of, probes ask about. */
-  private mayOffer(now: number): boolean {
-    if (this.view === null || this.sentAll || this.waiting !== null || this.reading) return false;
-    return !this.pulled || now - this.lastPullAt >= SILENT_MS;
+  #mayOffer(now: number): boolean {
+    if (this.#view === null || this.#sentAll || this.#waiting !== null || this.#reading) return false;
+    return !this.#pulled || now - this.#lastPullAt >= SILENT_MS;
   }
 
   close(): void {
-    this.closed = true;
-    if (this.view !== null) this.leadership.host.store({ kind: 'closeView', view: this.view });
-    this.view = null;
+    this.#closed = true;
+    if (this.#view !== null) this.#leadership.host.store({ kind: 'closeView', view: this.#view });
+    this.#view = null;
   }
 }
 

@@ -21,20 +21,20 @@ interface Queued {
 
 /** First in, first out, without moving everything at each step. */
 class Queue {
-  private items: Queued[] = [];
-  private head = 0;
+  #items: Queued[] = [];
+  #head = 0;
 
   push(item: Queued): void {
-    this.items.push(item);
+    this.#items.push(item);
   }
 
   shift(): Queued | undefined {
-    const item = this.items[this.head];
+    const item = this.#items[this.#head];
     if (item === undefined) return undefined;
-    this.head++;
-    if (this.head === this.items.length || this.head >= TRIM) {
-      this.items = this.items.slice(this.head);
-      this.head = 0;
+    this.#head++;
+    if (this.#head === this.#items.length || this.#head >= TRIM) {
+      this.#items = this.#items.slice(this.#head);
+      this.#head = 0;
     }
     return item;
   }
@@ -42,17 +42,17 @@ class Queue {
 
 /** Queue of reads in front of the store. */
 export class StoreReads {
-  private readonly most: number;
-  private readonly start: (read: StoreRead) => void;
-  private running = 0;
-  private readonly urgent = new Queue();
-  private readonly patient = new Queue();
+  readonly #most: number;
+  readonly #start: (read: StoreRead) => void;
+  #running = 0;
+  readonly #urgent = new Queue();
+  readonly #patient = new Queue();
 
   /** `start` hands a read to the store. */
   constructor(most: number, start: (read: StoreRead) => void) {
     assert(most >= 1, 'something is read');
-    this.most = most;
-    this.start = start;
+    this.#most = most;
+    this.#start = start;
   }
 
   /**
@@ -60,35 +60,35 @@ export class StoreReads {
    * come, it is dropped and its `done` is never called.
    */
   add(read: StoreRead, wanted: () => boolean): void {
-    if (this.running < this.most) this.begin(read);
-    else this.patient.push({ read, wanted });
+    if (this.#running < this.#most) this.#begin(read);
+    else this.#patient.push({ read, wanted });
   }
 
   /** Reads what the log cannot go on without, before everything that clients wait for. */
   addUrgent(read: StoreRead): void {
-    if (this.running < this.most) this.begin(read);
-    else this.urgent.push({ read, wanted: () => true });
+    if (this.#running < this.#most) this.#begin(read);
+    else this.#urgent.push({ read, wanted: () => true });
   }
 
-  private begin(read: StoreRead): void {
-    this.running++;
-    this.start({
+  #begin(read: StoreRead): void {
+    this.#running++;
+    this.#start({
       kind: 'get',
       key: read.key,
       done: (error, value) => {
-        this.running--;
-        assert(this.running >= 0, 'a read ends once');
-        this.next();
+        this.#running--;
+        assert(this.#running >= 0, 'a read ends once');
+        this.#next();
         read.done(error, value);
       },
     });
   }
 
-  private next(): void {
-    while (this.running < this.most) {
-      const queued = this.urgent.shift() ?? this.patient.shift();
+  #next(): void {
+    while (this.#running < this.#most) {
+      const queued = this.#urgent.shift() ?? this.#patient.shift();
       if (queued === undefined) return;
-      if (queued.wanted()) this.begin(queued.read);
+      if (queued.wanted()) this.#begin(queued.read);
     }
   }
 }

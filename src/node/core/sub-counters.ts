@@ -43,55 +43,55 @@ const ACTIONS = {
 
 /** The sub-counters that one leadership looks after. */
 export class SubCounters {
-  private readonly leadership: Leadership;
+  readonly #leadership: Leadership;
   /** Orders whose entries are not decided yet. */
-  private waiting: Waiting[] = [];
+  #waiting: Waiting[] = [];
 
   constructor(leadership: Leadership) {
-    this.leadership = leadership;
+    this.#leadership = leadership;
   }
 
   /** Takes an order of the leader of a counter's home. An order that is not answered is repeated. */
   onOrder(asker: Asker, order: CounterOrder): void {
-    const { serving, reads } = this.leadership;
+    const { serving, reads } = this.#leadership;
     if (!serving) return;
     const { kind } = order;
-    if (kind === 'COUNTER_ASK') reads.confirm(() => this.answerHome(asker, order));
+    if (kind === 'COUNTER_ASK') reads.confirm(() => this.#answerHome(asker, order));
     else if (kind === 'COUNTER_LOOK' || kind === 'COUNTER_FORGET')
-      reads.confirm(() => this.look(asker, order, kind));
-    else this.look(asker, order, kind);
+      reads.confirm(() => this.#look(asker, order, kind));
+    else this.#look(asker, order, kind);
   }
 
   /** Here is the home of what is asked for. */
-  private answerHome(asker: Asker, order: CounterOrder): void {
-    const isOfKey = this.leadership.counters.isOfKey(order.key, order.set);
-    this.answer(asker, order, null, !isOfKey);
+  #answerHome(asker: Asker, order: CounterOrder): void {
+    const isOfKey = this.#leadership.counters.isOfKey(order.key, order.set);
+    this.#answer(asker, order, null, !isOfKey);
   }
 
-  private look(asker: Asker, order: CounterOrder, kind: 'COUNTER_LOOK' | keyof typeof ACTIONS): void {
-    this.read(order, ({ open, closed }) => {
+  #look(asker: Asker, order: CounterOrder, kind: 'COUNTER_LOOK' | keyof typeof ACTIONS): void {
+    this.#read(order, ({ open, closed }) => {
       // Nobody asks for the value of a set that was never opened here, nor closes it.
       if (kind === 'COUNTER_LOOK') {
-        if (open !== null || closed !== null) this.answer(asker, order, open ?? closed, closed !== null);
-      } else if (this.isDone(ACTIONS[kind], { open, closed }))
-        this.answer(asker, order, open ?? closed, closed !== null);
-      else if (kind !== 'COUNTER_CLOSE' || open !== null) this.append(asker, order, ACTIONS[kind]);
+        if (open !== null || closed !== null) this.#answer(asker, order, open ?? closed, closed !== null);
+      } else if (this.#isDone(ACTIONS[kind], { open, closed }))
+        this.#answer(asker, order, open ?? closed, closed !== null);
+      else if (kind !== 'COUNTER_CLOSE' || open !== null) this.#append(asker, order, ACTIONS[kind]);
     });
   }
 
-  private isDone(action: SubAction, { open, closed }: Rows): boolean {
+  #isDone(action: SubAction, { open, closed }: Rows): boolean {
     if (action === 'open') return open !== null || closed !== null;
     if (action === 'close') return closed !== null;
     return closed === null || closed.expiresAt > 0;
   }
 
   /** Reads what is decided. The open row first: what is closed in between is found by its other row. */
-  private read(order: CounterOrder, done: (rows: Rows) => void): void {
-    const { replica } = this.leadership;
+  #read(order: CounterOrder, done: (rows: Rows) => void): void {
+    const { replica } = this.#leadership;
     const { machine } = replica;
     const { key } = order;
     const counter = counterOf(order);
-    const isWanted = (): boolean => replica.leadership === this.leadership;
+    const isWanted = (): boolean => replica.leadership === this.#leadership;
     machine.read(openRow(counter, key), isWanted, (error, open) => {
       if (error !== null || !isWanted()) return;
       if (open !== null) return done({ open, closed: null });
@@ -101,11 +101,11 @@ export class SubCounters {
     });
   }
 
-  private append(asker: Asker, order: CounterOrder, action: SubAction): void {
-    const { pauseTarget, host, writes } = this.leadership;
+  #append(asker: Asker, order: CounterOrder, action: SubAction): void {
+    const { pauseTarget, host, writes } = this.#leadership;
     const isSame = (other: Waiting): boolean =>
       other.action === action && other.order.set === order.set && other.asker.epoch === asker.epoch;
-    const known = this.waiting.find(isSame);
+    const known = this.#waiting.find(isSame);
     if (known !== undefined) {
       known.asker = asker;
       known.order = order;
@@ -113,23 +113,23 @@ export class SubCounters {
     }
     if (pauseTarget !== '' || host.diskFull) return;
     // Who does not know the entry would take it for damage.
-    if (action === 'open' && this.leadership.strangers(SALT_PROTOCOL) !== '') return;
+    if (action === 'open' && this.#leadership.strangers(SALT_PROTOCOL) !== '') return;
     const salted = Buffer.from(order.key);
     const command: Command = { kind: 'sub', action, salted, counter: counterOf(order) };
     const index = writes.append('quorum', null, command);
-    this.waiting.push({ action, index, asker, order });
+    this.#waiting.push({ action, index, asker, order });
   }
 
   /** An entry was decided: answers those whose it was. */
   decided({ command, index }: Entry): void {
-    if (command.kind !== 'sub' || this.waiting.length === 0) return;
-    const ready = this.waiting.filter((one) => one.index <= index);
-    this.waiting = this.waiting.filter((one) => one.index > index);
+    if (command.kind !== 'sub' || this.#waiting.length === 0) return;
+    const ready = this.#waiting.filter((one) => one.index <= index);
+    this.#waiting = this.#waiting.filter((one) => one.index > index);
     for (const { asker, order } of ready) this.onOrder(asker, order);
   }
 
-  private answer(asker: Asker, order: CounterOrder, row: StoredValue | null, closed: boolean): void {
-    const { host, replica, epoch } = this.leadership;
+  #answer(asker: Asker, order: CounterOrder, row: StoredValue | null, closed: boolean): void {
+    const { host, replica, epoch } = this.#leadership;
     const value = narrow(countOf(row));
     const counterReply = { number: order.number, homeEpoch: asker.epoch, closed, value };
     host.send(order.home, epoch, replica.meta.replica, asker.replica, { body: 'counterReply', counterReply });

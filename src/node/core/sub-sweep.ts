@@ -28,76 +28,73 @@ const PAGE_BYTES = 4 * 1024;
 
 /** The sweeps of one leadership. */
 export class SubSweep {
-  private readonly leadership: Leadership;
+  readonly #leadership: Leadership;
   /** Not before this time, ms. */
-  private nextAt = 0;
-  private isReading = false;
+  #nextAt = 0;
+  #isReading = false;
   /** Where the next page begins; null: at the first row. */
-  private from: Uint8Array | null = null;
+  #from: Uint8Array | null = null;
   /** Rows have come since the view was opened that is read. */
-  private hasNew = false;
+  #hasNew = false;
   /** Questions of this page that are not answered yet. */
-  private open = 0;
+  #open = 0;
 
   constructor(leadership: Leadership) {
-    this.leadership = leadership;
+    this.#leadership = leadership;
   }
 
   /** An entry was decided. */
   decided({ command }: Entry): void {
     if (command.kind !== 'sub') return;
-    this.hasNew = true;
-    this.nextAt = Math.min(this.nextAt, this.leadership.host.now + SWEEP_MS);
+    this.#hasNew = true;
+    this.#nextAt = Math.min(this.#nextAt, this.#leadership.host.now + SWEEP_MS);
   }
 
   tick(): void {
-    const { serving, pauseTarget, host } = this.leadership;
+    const { serving, pauseTarget, host } = this.#leadership;
     if (!serving || pauseTarget !== '' || host.diskFull || host.overloaded) return;
-    if (host.now >= this.nextAt && !this.isReading && this.open === 0) this.read();
+    if (host.now >= this.#nextAt && !this.#isReading && this.#open === 0) this.#read();
   }
 
-  private read(): void {
-    const { replica, host } = this.leadership;
+  #read(): void {
+    const { replica, host } = this.#leadership;
     const { partition, machine } = replica;
-    const from = this.from ?? storeKey(partition, machine.generation, TABLE_VALUES, SUB_ROWS);
+    const from = this.#from ?? storeKey(partition, machine.generation, TABLE_VALUES, SUB_ROWS);
     const { to } = storeRange(partition, machine.generation, TABLE_VALUES);
-    this.isReading = true;
-    this.hasNew = false;
-    this.nextAt = host.now + AGAIN_MS;
+    this.#isReading = true;
+    this.#hasNew = false;
+    this.#nextAt = host.now + AGAIN_MS;
     machine.openView(false, (failure, _mark, view) => {
-      this.isReading = false;
+      this.#isReading = false;
       if (failure !== null || view === undefined) return;
-      this.isReading = true;
+      this.#isReading = true;
       host.store({
         kind: 'readView',
         ...{ view, from, to, bytesMax: PAGE_BYTES },
         done: (error, page) => {
           host.store({ kind: 'closeView', view });
-          this.isReading = false;
-          if (replica.leadership !== this.leadership) return;
+          this.#isReading = false;
+          if (replica.leadership !== this.#leadership) return;
           if (error !== null) return replica.readFailed('sub-counters', error);
-          if (page !== undefined) this.take(page.rows, page.more);
+          if (page !== undefined) this.#take(page.rows, page.more);
         },
       });
     });
   }
 
-  private take(
-    rows: readonly { readonly key: Uint8Array; readonly value: Uint8Array }[],
-    more: boolean,
-  ): void {
-    const { replica, host } = this.leadership;
+  #take(rows: readonly { readonly key: Uint8Array; readonly value: Uint8Array }[], more: boolean): void {
+    const { replica, host } = this.#leadership;
     const last = rows[rows.length - 1];
     const isAll = !more || last === undefined;
-    const isEmpty = rows.length === 0 && this.from === null && !this.hasNew;
-    this.from = isAll ? null : Buffer.concat([asBuffer(last.key), Buffer.of(0)]);
-    if (isEmpty) this.nextAt = Number.POSITIVE_INFINITY;
-    else this.nextAt = isAll ? host.now + SWEEP_MS : host.now;
+    const isEmpty = rows.length === 0 && this.#from === null && !this.#hasNew;
+    this.#from = isAll ? null : Buffer.concat([asBuffer(last.key), Buffer.of(0)]);
+    if (isEmpty) this.#nextAt = Number.POSITIVE_INFINITY;
+    else this.#nextAt = isAll ? host.now + SWEEP_MS : host.now;
     try {
       for (const { key, value } of rows) {
         const row = relativeKey(key).subarray(1);
         // One that was told of its end goes by itself.
-        if (decodeValue(row, value).expiresAt === 0) this.ask(readSubRow(row));
+        if (decodeValue(row, value).expiresAt === 0) this.#ask(readSubRow(row));
       }
     } catch (error) {
       if (!(error instanceof DamagedRowError)) throw error;
@@ -105,14 +102,14 @@ export class SubSweep {
     }
   }
 
-  private ask({ counter, isOpen, key }: SubRow): void {
-    const { counters, host, writes } = this.leadership;
+  #ask({ counter, isOpen, key }: SubRow): void {
+    const { counters, host, writes } = this.#leadership;
     const salted = Buffer.from(key);
     const home = partitionOf(splitUserKey(salted).key, host.partitionCount);
-    this.open++;
+    this.#open++;
     counters.orders.order('COUNTER_ASK', salted, counter, home, ({ closed: isUnused }) => {
-      this.open--;
-      if (!isUnused || this.leadership.pauseTarget !== '' || host.diskFull) return;
+      this.#open--;
+      if (!isUnused || this.#leadership.pauseTarget !== '' || host.diskFull) return;
       if (isOpen) writes.append('quorum', null, { kind: 'sub', action: 'close', salted, counter });
       writes.append('quorum', null, { kind: 'sub', action: 'forget', salted, counter });
     });

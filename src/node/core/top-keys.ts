@@ -22,118 +22,121 @@ export interface KeyCount {
 
 /** The sketch. */
 export class TopKeys {
-  private readonly slots = new Map<string, number>();
-  private readonly keys: string[] = [];
-  private readonly reads: Float64Array;
-  private readonly writes: Float64Array;
-  private readonly led: Float64Array;
-  private readonly errors: Float64Array;
+  readonly #slots = new Map<string, number>();
+  readonly #keys: string[] = [];
+  readonly #reads: Float64Array;
+  readonly #writes: Float64Array;
+  readonly #led: Float64Array;
+  readonly #errors: Float64Array;
   /** Slots, a heap by `ranks`. */
-  private readonly heap: Int32Array;
+  readonly #heap: Int32Array;
   /** What the heap believes of each slot: the sum of its counts, or less. */
-  private readonly ranks: Float64Array;
+  readonly #ranks: Float64Array;
 
   /** `capacity`: keys that are counted, 1 or more. */
   constructor(capacity: number) {
     assert(capacity >= 1, 'keys are counted');
-    this.reads = new Float64Array(capacity);
-    this.writes = new Float64Array(capacity);
-    this.led = new Float64Array(capacity);
-    this.errors = new Float64Array(capacity);
-    this.heap = new Int32Array(capacity);
-    this.ranks = new Float64Array(capacity);
+    this.#reads = new Float64Array(capacity);
+    this.#writes = new Float64Array(capacity);
+    this.#led = new Float64Array(capacity);
+    this.#errors = new Float64Array(capacity);
+    this.#heap = new Int32Array(capacity);
+    this.#ranks = new Float64Array(capacity);
   }
 
   /** Counts operations on a key. */
   add(key: string, reads: number, writes: number, led = 0): void {
-    const slot = this.slots.get(key) ?? this.admit(key);
-    this.reads[slot]! += reads;
-    this.writes[slot]! += writes;
-    this.led[slot]! += led;
+    const slot = this.#slots.get(key) ?? this.#admit(key);
+    this.#reads[slot]! += reads;
+    this.#writes[slot]! += writes;
+    this.#led[slot]! += led;
   }
 
   /** Time passes: everything counts half from now on. */
   halve(): void {
-    for (const counts of [this.reads, this.writes, this.led, this.errors, this.ranks])
-      for (let slot = 0; slot < this.keys.length; slot += 1) counts[slot]! /= 2;
+    for (const counts of [this.#reads, this.#writes, this.#led, this.#errors, this.#ranks])
+      for (let slot = 0; slot < this.#keys.length; slot += 1) counts[slot]! /= 2;
   }
 
   /** Returns the keys with the most operations that have certainly been there, at most `limit` of them, the first one first. */
   top(limit: number): KeyCount[] {
-    const sums = this.keys.map((_, slot) => this.reads[slot]! + this.writes[slot]!);
+    const sums = this.#keys.map((_, slot) => this.#reads[slot]! + this.#writes[slot]!);
     const slots = [...sums.keys()].sort((one, other) => sums[other]! - sums[one]!);
-    return slots.slice(0, limit).map((slot) => this.countOf(slot));
+    return slots.slice(0, limit).map((slot) => this.#countOf(slot));
   }
 
   /** Returns what was counted of a key; null: it is not among those that are. */
   of(key: string): KeyCount | null {
-    const slot = this.slots.get(key);
+    const slot = this.#slots.get(key);
     if (slot === undefined) return null;
-    return this.countOf(slot);
+    return this.#countOf(slot);
   }
 
   /** Returns the operations of the key with the most. */
   most(): number {
     let most = 0;
-    for (let slot = 0; slot < this.keys.length; slot += 1)
-      most = Math.max(most, this.reads[slot]! + this.writes[slot]!);
+    for (let slot = 0; slot < this.#keys.length; slot += 1)
+      most = Math.max(most, this.#reads[slot]! + this.#writes[slot]!);
     return most;
   }
 
   /** Returns the requests of the key with the most that only the leader answers. */
   mostLed(): number {
     let most = 0;
-    for (let slot = 0; slot < this.keys.length; slot += 1) most = Math.max(most, this.led[slot]!);
+    for (let slot = 0; slot < this.#keys.length; slot += 1) most = Math.max(most, this.#led[slot]!);
     return most;
   }
 
-  private countOf(slot: number): KeyCount {
+  #countOf(slot: number): KeyCount {
     return {
-      ...{ key: this.keys[slot]!, reads: this.reads[slot]!, writes: this.writes[slot]! },
-      ...{ led: this.led[slot]!, error: this.errors[slot]! },
+      ...{ key: this.#keys[slot]!, reads: this.#reads[slot]!, writes: this.#writes[slot]! },
+      ...{ led: this.#led[slot]!, error: this.#errors[slot]! },
     };
   }
 
-  private admit(key: string): number {
-    const { keys, heap, slots } = this;
+  #admit(key: string): number {
+    const keys = this.#keys;
+    const heap = this.#heap;
+    const slots = this.#slots;
     if (keys.length < heap.length) {
       const slot = keys.length;
       keys.push(key);
       slots.set(key, slot);
       heap[slot] = slot;
       // It has nothing yet.
-      this.raise(slot);
+      this.#raise(slot);
       return slot;
     }
-    const slot = this.least();
+    const slot = this.#least();
     slots.delete(keys[slot]!);
     slots.set(key, slot);
     keys[slot] = key;
-    this.errors[slot] = this.ranks[slot]!;
-    this.reads[slot] = 0;
-    this.writes[slot] = 0;
-    this.led[slot] = 0;
+    this.#errors[slot] = this.#ranks[slot]!;
+    this.#reads[slot] = 0;
+    this.#writes[slot] = 0;
+    this.#led[slot] = 0;
     return slot;
   }
 
-  private sumOf(slot: number): number {
-    return this.reads[slot]! + this.writes[slot]! + this.errors[slot]!;
+  #sumOf(slot: number): number {
+    return this.#reads[slot]! + this.#writes[slot]! + this.#errors[slot]!;
   }
 
   /** Returns the slot with the least sum. */
-  private least(): number {
+  #least(): number {
     for (;;) {
-      const slot = this.heap[0]!;
-      const sum = this.sumOf(slot);
-      if (this.ranks[slot] === sum) return slot;
-      this.ranks[slot] = sum;
-      this.sink(0);
+      const slot = this.#heap[0]!;
+      const sum = this.#sumOf(slot);
+      if (this.#ranks[slot] === sum) return slot;
+      this.#ranks[slot] = sum;
+      this.#sink(0);
     }
   }
 
-  private sink(from: number): void {
-    const { heap, ranks } = this;
-    const size = this.keys.length;
+  #sink(from: number): void {
+    const heap = this.#heap;
+    const ranks = this.#ranks;
+    const size = this.#keys.length;
     const slot = heap[from]!;
     const rank = ranks[slot]!;
     let at = from;
@@ -148,8 +151,9 @@ export class TopKeys {
     heap[at] = slot;
   }
 
-  private raise(from: number): void {
-    const { heap, ranks } = this;
+  #raise(from: number): void {
+    const heap = this.#heap;
+    const ranks = this.#ranks;
     const slot = heap[from]!;
     let at = from;
     while (at > 0) {

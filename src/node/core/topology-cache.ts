@@ -34,56 +34,56 @@ export function joined(before: Topology | null, change: Topology): Topology {
 
 /** Merges pushed topologies by record. */
 export class TopologyCache {
-  private clusterId = '';
-  private revision = 0;
-  private partitions = 0;
-  private replicationFactor = 0;
-  private acks = ACK_DEFAULTS;
+  #clusterId = '';
+  #revision = 0;
+  #partitions = 0;
+  #replicationFactor = 0;
+  #acks = ACK_DEFAULTS;
   /** How replicas are moved. */
   moves = MOVE_SETTINGS;
-  private keyspaceAcks: ReadonlyMap<string, AckLevel> = new Map();
-  private readonly nodes = new Map<string, NodeRecord>();
-  private readonly records = new Map<number, PartitionRecord>();
+  #keyspaceAcks: ReadonlyMap<string, AckLevel> = new Map();
+  readonly #nodes = new Map<string, NodeRecord>();
+  readonly #records = new Map<number, PartitionRecord>();
 
   get known(): boolean {
-    return this.partitions > 0;
+    return this.#partitions > 0;
   }
 
   get partitionCount(): number {
-    return this.partitions;
+    return this.#partitions;
   }
 
   record(partition: number): PartitionRecord | undefined {
-    return this.records.get(partition);
+    return this.#records.get(partition);
   }
 
   allRecords(): IterableIterator<PartitionRecord> {
-    return this.records.values();
+    return this.#records.values();
   }
 
   /** The level at which writes to a keyspace are acknowledged that name none. */
   defaultAck(keyspace: string): AckLevel {
-    return this.keyspaceAcks.get(keyspace) ?? this.acks.cluster;
+    return this.#keyspaceAcks.get(keyspace) ?? this.#acks.cluster;
   }
 
   /** Takes a full topology or a change. Returns the records that are news. */
   merge(topology: Topology): PartitionRecord[] {
     if (topology.partitions > 0) {
-      this.clusterId = topology.clusterId;
-      this.partitions = topology.partitions;
-      this.replicationFactor = topology.replicationFactor;
+      this.#clusterId = topology.clusterId;
+      this.#partitions = topology.partitions;
+      this.#replicationFactor = topology.replicationFactor;
     }
     if (topology.full || topology.acks) {
-      this.acks = topology.acks ?? ACK_DEFAULTS;
-      this.keyspaceAcks = new Map(this.acks.keyspaces.map(({ keyspace, ack }) => [keyspace, ack]));
+      this.#acks = topology.acks ?? ACK_DEFAULTS;
+      this.#keyspaceAcks = new Map(this.#acks.keyspaces.map(({ keyspace, ack }) => [keyspace, ack]));
     }
     if (topology.full || topology.moves) this.moves = topology.moves ?? MOVE_SETTINGS;
-    this.revision = Math.max(this.revision, topology.revision);
-    for (const node of topology.nodes) noteNode(this.nodes, node);
+    this.#revision = Math.max(this.#revision, topology.revision);
+    for (const node of topology.nodes) noteNode(this.#nodes, node);
     const news: PartitionRecord[] = [];
     for (const record of topology.records) {
-      if (!isNewer(record, this.records.get(record.partition))) continue;
-      this.records.set(record.partition, record);
+      if (!isNewer(record, this.#records.get(record.partition))) continue;
+      this.#records.set(record.partition, record);
       news.push(record);
     }
     return news;
@@ -93,15 +93,15 @@ export class TopologyCache {
   snapshot(): Topology | null {
     if (!this.known) return null;
     return {
-      clusterId: this.clusterId,
-      revision: this.revision,
-      partitions: this.partitions,
-      replicationFactor: this.replicationFactor,
+      clusterId: this.#clusterId,
+      revision: this.#revision,
+      partitions: this.#partitions,
+      replicationFactor: this.#replicationFactor,
       full: true,
-      acks: this.acks,
+      acks: this.#acks,
       moves: this.moves,
-      nodes: [...this.nodes.values()],
-      records: [...this.records.values()].sort((a, b) => a.partition - b.partition),
+      nodes: [...this.#nodes.values()],
+      records: [...this.#records.values()].sort((a, b) => a.partition - b.partition),
     };
   }
 }

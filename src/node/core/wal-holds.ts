@@ -13,45 +13,45 @@ export interface Hold {
 
 /** The holds of one node, by replica id. */
 export class WalHolds {
-  private readonly bytesMax: number;
+  readonly #bytesMax: number;
   /** What had been written when a hold began. */
-  private readonly since = new Map<string, number>();
-  private written = 0;
+  readonly #since = new Map<string, number>();
+  #written = 0;
 
   constructor(bytesMax: number) {
-    this.bytesMax = bytesMax;
+    this.#bytesMax = bytesMax;
   }
 
   /** Takes note of the bytes that were written to the WAL since the process began. */
   wrote(written: number): void {
-    this.written = written;
+    this.#written = written;
   }
 
   /** Keeps what is written from now on. What was held for this replica before is not needed any more. */
   begin(replica: string): void {
-    this.since.set(replica, this.written);
+    this.#since.set(replica, this.#written);
   }
 
   end(replica: string): void {
-    this.since.delete(replica);
+    this.#since.delete(replica);
   }
 
   has(replica: string): boolean {
-    return this.since.has(replica);
+    return this.#since.has(replica);
   }
 
   /** What is held for a replica; null: nothing, or it was more than may be. */
   of(replica: string): Hold | null {
-    const since = this.since.get(replica);
+    const since = this.#since.get(replica);
     if (since === undefined) return null;
-    const grown = this.written - since;
-    return grown > this.bytesMax ? null : { grown, most: this.bytesMax };
+    const grown = this.#written - since;
+    return grown > this.#bytesMax ? null : { grown, most: this.#bytesMax };
   }
 
   /** Bytes at the end of the WAL that are held, for all of them. */
   get bytes(): number {
     let most = 0;
-    for (const replica of this.since.keys()) most = Math.max(most, this.of(replica)?.grown ?? 0);
+    for (const replica of this.#since.keys()) most = Math.max(most, this.of(replica)?.grown ?? 0);
     return most;
   }
 }

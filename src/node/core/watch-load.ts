@@ -8,8 +8,8 @@ import { WATCH_READS_MAX, WATCHES_WAITING_MAX } from '../../common/limits.ts';
 /** The watches of one node. */
 export class WatchLoad {
   waiting = 0;
-  private reading = 0;
-  private readonly queue: (() => boolean)[] = [];
+  #reading = 0;
+  readonly #queue: (() => boolean)[] = [];
 
   /** Whether one more may wait. */
   get hasRoom(): boolean {
@@ -18,22 +18,22 @@ export class WatchLoad {
 
   /** Calls `read` when it is its turn, perhaps now. It returns whether it reads, and then says so when it has: `done`. */
   turn(read: () => boolean): void {
-    this.queue.push(read);
-    this.next();
+    this.#queue.push(read);
+    this.#next();
   }
 
   /** One has read its part. */
   done(): void {
-    this.reading--;
-    assert(this.reading >= 0, 'a turn ends once');
-    this.next();
+    this.#reading--;
+    assert(this.#reading >= 0, 'a turn ends once');
+    this.#next();
   }
 
-  private next(): void {
-    while (this.reading < WATCH_READS_MAX) {
-      const read = this.queue.shift();
+  #next(): void {
+    while (this.#reading < WATCH_READS_MAX) {
+      const read = this.#queue.shift();
       if (read === undefined) return;
-      if (read()) this.reading++;
+      if (read()) this.#reading++;
     }
   }
 }

@@ -45,25 +45,25 @@ interface Watcher extends Wanted {
 
 /** The watchers of one leadership. */
 export class Watches {
-  private readonly leadership: Leadership;
-  private readonly waiting = new Set<Watcher>();
+  readonly #leadership: Leadership;
+  readonly #waiting = new Set<Watcher>();
   /** Everybody who waits has been told of what was decided up to here. */
-  private told = 0;
+  #told = 0;
   /** What entries have done, while all who wait are told of them. */
-  private readonly effects = new Map<number, readonly Effect[]>();
+  readonly #effects = new Map<number, readonly Effect[]>();
 
   constructor(leadership: Leadership) {
-    this.leadership = leadership;
+    this.#leadership = leadership;
   }
 
   /** Takes a watch whose read point is decided: it is answered now, or later. */
   take(handle: RequestHandle, { watch, keyspace }: Request): void {
-    const { replica, host } = this.leadership;
+    const { replica, host } = this.#leadership;
     const { after, now, keysOnly, bytesMax, waitMs } = watch!;
     const decided = replica.machine.decidedIndex;
     if (now) return host.reply(handle, { result: 'changes', changes: { changes: [], index: decided } });
     if (after > decided)
-      return this.fail(handle, 'INVALID_ARGUMENT', `the log ends at ${decided}, before ${after}`);
+      return this.#fail(handle, 'INVALID_ARGUMENT', `the log ends at ${decided}, before ${after}`);
     const patience = host.watches.hasRoom ? Math.min(waitMs, WATCH_WAIT_MS_MAX) : 0;
     const watcher: Watcher = {
       handle,
@@ -78,76 +78,76 @@ export class Watches {
       bytes: 0,
       reading: false,
     };
-    this.waiting.add(watcher);
+    this.#waiting.add(watcher);
     host.watches.waiting++;
-    this.serve(watcher);
+    this.#serve(watcher);
   }
 
   /** Tells what has been decided. */
   flush(): void {
-    const { decidedIndex } = this.leadership.replica.machine;
-    if (this.told === decidedIndex) return;
-    this.told = decidedIndex;
-    this.serveAll();
+    const { decidedIndex } = this.#leadership.replica.machine;
+    if (this.#told === decidedIndex) return;
+    this.#told = decidedIndex;
+    this.#serveAll();
   }
 
-  private serveAll(): void {
-    for (const watcher of this.waiting) if (!watcher.reading) this.serve(watcher);
-    this.effects.clear();
+  #serveAll(): void {
+    for (const watcher of this.#waiting) if (!watcher.reading) this.#serve(watcher);
+    this.#effects.clear();
   }
 
   /** Ends those whose patience is over, and those who have gone. */
   tick(): void {
-    if (this.waiting.size === 0) return;
+    if (this.#waiting.size === 0) return;
     // Nobody else could lead while they wait, and the process could not end.
-    if (this.leadership.pauseTarget !== '') this.end();
-    else this.serveAll();
+    if (this.#leadership.pauseTarget !== '') this.end();
+    else this.#serveAll();
   }
 
   /** Nothing is told any more. */
   end(): void {
-    for (const { handle } of this.waiting) this.fail(handle, 'NOT_LEADER', 'the leadership ends');
-    this.leadership.host.watches.waiting -= this.waiting.size;
-    this.waiting.clear();
+    for (const { handle } of this.#waiting) this.#fail(handle, 'NOT_LEADER', 'the leadership ends');
+    this.#leadership.host.watches.waiting -= this.#waiting.size;
+    this.#waiting.clear();
   }
 
-  private serve(watcher: Watcher): void {
-    const { host, replica } = this.leadership;
-    if (!host.isOpen(watcher.handle)) return this.leave(watcher);
+  #serve(watcher: Watcher): void {
+    const { host, replica } = this.#leadership;
+    if (!host.isOpen(watcher.handle)) return this.#leave(watcher);
     const { decidedIndex, outcomes } = replica.machine;
-    if (watcher.at < outcomes.since) return this.tooOld(watcher);
+    if (watcher.at < outcomes.since) return this.#tooOld(watcher);
     const inMemory = Math.max(replica.log.firstInMemory, outcomes.forgotten + 1);
     const isNear = watcher.at + 1 >= inMemory && decidedIndex - watcher.at <= ENTRIES_AT_ONCE;
-    if (watcher.changes.length === 0 && isNear && !this.look(watcher, decidedIndex)) return;
+    if (watcher.changes.length === 0 && isNear && !this.#look(watcher, decidedIndex)) return;
     // Also in the middle of the log: the next question goes on there. It must not begin where this one did, or it would never get further.
     const hasMoved = watcher.at > watcher.after || watcher.at === decidedIndex;
-    if (watcher.changes.length > 0 || (host.now >= watcher.until && hasMoved)) this.answer(watcher);
-    else if (watcher.at < decidedIndex) this.readOn(watcher);
+    if (watcher.changes.length > 0 || (host.now >= watcher.until && hasMoved)) this.#answer(watcher);
+    else if (watcher.at < decidedIndex) this.#readOn(watcher);
   }
 
   /** Looks at entries in memory up to `last`; false: it has ended with that. */
-  private look(watcher: Watcher, last: number): boolean {
-    const { log } = this.leadership.replica;
+  #look(watcher: Watcher, last: number): boolean {
+    const { log } = this.#leadership.replica;
     while (watcher.at < last && watcher.bytes < watcher.bytesMax) {
       const item = log.at(watcher.at + 1)!;
-      if (!this.add(watcher, item.index, () => this.effectsAt(item))) return false;
+      if (!this.#add(watcher, item.index, () => this.#effectsAt(item))) return false;
     }
     return true;
   }
 
   /** What an entry in memory has done, looked up once for all who are told of it. */
-  private effectsAt(item: LogItem): readonly Effect[] {
-    const known = this.effects.get(item.index);
+  #effectsAt(item: LogItem): readonly Effect[] {
+    const known = this.#effects.get(item.index);
     if (known !== undefined) return known;
-    const effects = effectsOf(entryOf(item), this.leadership.replica.machine.outcomes.of(item.index));
+    const effects = effectsOf(entryOf(item), this.#leadership.replica.machine.outcomes.of(item.index));
     // The encoded form is the smaller one.
     item.entry = null;
-    this.effects.set(item.index, effects);
+    this.#effects.set(item.index, effects);
     return effects;
   }
 
   /** Adds what an entry has changed of what is watched; false: it cannot be told, and the watch has ended. */
-  private add(watcher: Watcher, index: number, effects: () => readonly Effect[]): boolean {
+  #add(watcher: Watcher, index: number, effects: () => readonly Effect[]): boolean {
     try {
       for (const change of changesOf(index, effects(), watcher)) {
         watcher.changes.push(change);
@@ -155,60 +155,56 @@ export class Watches {
       }
     } catch (error) {
       if (!(error instanceof DamagedRowError)) throw error;
-      this.damaged(watcher, error.message);
+      this.#damaged(watcher, error.message);
       return false;
     }
     watcher.at = index;
     return true;
   }
 
-  private answer(watcher: Watcher): void {
+  #answer(watcher: Watcher): void {
     const { changes, at: index, readIndex } = watcher;
-    this.leave(watcher);
+    this.#leave(watcher);
     const told = { changes, index, more: index < readIndex };
-    this.leadership.host.reply(watcher.handle, { result: 'changes', changes: told });
+    this.#leadership.host.reply(watcher.handle, { result: 'changes', changes: told });
   }
 
-  private leave(watcher: Watcher): void {
-    if (this.waiting.delete(watcher)) this.leadership.host.watches.waiting--;
+  #leave(watcher: Watcher): void {
+    if (this.#waiting.delete(watcher)) this.#leadership.host.watches.waiting--;
   }
 
-  private tooOld(watcher: Watcher): void {
-    this.leave(watcher);
+  #tooOld(watcher: Watcher): void {
+    this.#leave(watcher);
     const text = `the log does not reach back to entry ${watcher.at + 1} any more`;
-    this.fail(watcher.handle, 'TOO_OLD', text);
+    this.#fail(watcher.handle, 'TOO_OLD', text);
   }
 
-  private damaged(watcher: Watcher, reason: string): void {
-    const { host, replica } = this.leadership;
-    this.leave(watcher);
+  #damaged(watcher: Watcher, reason: string): void {
+    const { host, replica } = this.#leadership;
+    this.#leave(watcher);
     host.fail(watcher.handle, damagedRead(replica.partition));
     replica.markDamaged(`an outcome: ${reason}`);
   }
 
-  private fail(
-    handle: RequestHandle,
-    code: 'NOT_LEADER' | 'TOO_OLD' | 'INVALID_ARGUMENT',
-    text: string,
-  ): void {
-    const details = { partition: this.leadership.replica.partition };
-    this.leadership.host.fail(handle, new RingkeepError(code, text, 'not_applied', details));
+  #fail(handle: RequestHandle, code: 'NOT_LEADER' | 'TOO_OLD' | 'INVALID_ARGUMENT', text: string): void {
+    const details = { partition: this.#leadership.replica.partition };
+    this.#leadership.host.fail(handle, new RingkeepError(code, text, 'not_applied', details));
   }
 
   // ---------------------------------------------------------------- further back
 
   /** Reads the next entries from the WAL, when it is its turn. */
-  private readOn(watcher: Watcher): void {
+  #readOn(watcher: Watcher): void {
     watcher.reading = true;
-    this.leadership.host.watches.turn(() => {
-      if (!this.waiting.has(watcher)) return false;
-      this.read(watcher);
+    this.#leadership.host.watches.turn(() => {
+      if (!this.#waiting.has(watcher)) return false;
+      this.#read(watcher);
       return true;
     });
   }
 
-  private read(watcher: Watcher): void {
-    const { host, replica } = this.leadership;
+  #read(watcher: Watcher): void {
+    const { host, replica } = this.#leadership;
     const { appendEntriesMax, appendBytesTarget } = host.options;
     host.readWal({
       partition: replica.partition,
@@ -216,14 +212,14 @@ export class Watches {
       countMax: appendEntriesMax,
       bytesMax: appendBytesTarget,
       done: (error, result) => {
-        if (!this.waiting.has(watcher)) return this.hasRead(watcher);
-        if (error !== null || result === undefined) return this.readFailed(watcher, error);
+        if (!this.#waiting.has(watcher)) return this.#hasRead(watcher);
+        if (error !== null || result === undefined) return this.#readFailed(watcher, error);
         if (result.gone) {
-          this.hasRead(watcher);
-          return this.tooOld(watcher);
+          this.#hasRead(watcher);
+          return this.#tooOld(watcher);
         }
         const { decidedIndex } = replica.machine;
-        this.readOutcomes(
+        this.#readOutcomes(
           watcher,
           result.entries.filter(({ index }) => index <= decidedIndex),
         );
@@ -231,53 +227,53 @@ export class Watches {
     });
   }
 
-  private hasRead(watcher: Watcher): void {
+  #hasRead(watcher: Watcher): void {
     watcher.reading = false;
-    this.leadership.host.watches.done();
+    this.#leadership.host.watches.done();
   }
 
-  private readFailed(watcher: Watcher, error: DiskError | null): void {
-    const { host, replica } = this.leadership;
-    this.hasRead(watcher);
-    this.leave(watcher);
+  #readFailed(watcher: Watcher, error: DiskError | null): void {
+    const { host, replica } = this.#leadership;
+    this.#hasRead(watcher);
+    this.#leave(watcher);
     host.fail(watcher.handle, failedRead(replica.partition, error));
     if (error !== null) replica.readFailed('what is watched', error);
   }
 
   /** Reads the outcomes of entries from the WAL: from the store, and what that has not finished from memory. */
-  private readOutcomes(watcher: Watcher, entries: readonly WalEntry[]): void {
-    const { host, replica } = this.leadership;
+  #readOutcomes(watcher: Watcher, entries: readonly WalEntry[]): void {
+    const { host, replica } = this.#leadership;
     const { machine, partition } = replica;
     const [first, last] = [entries[0], entries[entries.length - 1]];
-    if (first === undefined || last === undefined) return this.took(watcher, [], new Map());
+    if (first === undefined || last === undefined) return this.#took(watcher, [], new Map());
     const rows = new Map<number, Uint8Array>();
     for (const { index } of entries) {
       const row = machine.outcomes.of(index);
       if (row !== null) rows.set(index, row);
     }
-    if (first.index > machine.outcomes.forgotten) return this.took(watcher, entries, rows);
+    if (first.index > machine.outcomes.forgotten) return this.#took(watcher, entries, rows);
     const keyOf = (index: number) =>
       storeKey(partition, machine.generation, TABLE_OUTCOMES, outcomeRow(index));
     const to = keyOf(last.index + 1);
     host.store({
       kind: 'openView',
       done: (error, view) => {
-        if (error !== null || view === undefined) return this.readFailed(watcher, error);
-        this.readRows({ view, from: keyOf(first.index), to }, rows, (failure) => {
+        if (error !== null || view === undefined) return this.#readFailed(watcher, error);
+        this.#readRows({ view, from: keyOf(first.index), to }, rows, (failure) => {
           host.store({ kind: 'closeView', view });
-          if (failure !== null) this.readFailed(watcher, failure);
-          else this.took(watcher, entries, rows);
+          if (failure !== null) this.#readFailed(watcher, failure);
+          else this.#took(watcher, entries, rows);
         });
       },
     });
   }
 
-  private readRows(
+  #readRows(
     range: { readonly view: StoreView; readonly from: Uint8Array; readonly to: Uint8Array },
     into: Map<number, Uint8Array>,
     done: (error: DiskError | null) => void,
   ): void {
-    this.leadership.host.store({
+    this.#leadership.host.store({
       kind: 'readView',
       ...range,
       bytesMax: SCAN_BYTES_MAX,
@@ -292,21 +288,21 @@ export class Watches {
           return done(new DiskError('EIO', failure.message));
         }
         if (!page.more || last === undefined) return done(null);
-        this.readRows({ ...range, from: Buffer.concat([last.key, Buffer.of(0)]) }, into, done);
+        this.#readRows({ ...range, from: Buffer.concat([last.key, Buffer.of(0)]) }, into, done);
       },
     });
   }
 
-  private took(watcher: Watcher, entries: readonly WalEntry[], rows: ReadonlyMap<number, Uint8Array>): void {
-    this.hasRead(watcher);
-    if (!this.waiting.has(watcher)) return;
+  #took(watcher: Watcher, entries: readonly WalEntry[], rows: ReadonlyMap<number, Uint8Array>): void {
+    this.#hasRead(watcher);
+    if (!this.#waiting.has(watcher)) return;
     // Their outcomes may have gone with the head of the log before they were read.
-    if (watcher.at < this.leadership.replica.machine.outcomes.since) return this.tooOld(watcher);
+    if (watcher.at < this.#leadership.replica.machine.outcomes.since) return this.#tooOld(watcher);
     for (const { index, payload } of entries) {
       if (watcher.bytes >= watcher.bytesMax) break;
-      if (!this.add(watcher, index, () => effectsOf(decodeEntry(payload), rows.get(index) ?? null))) return;
+      if (!this.#add(watcher, index, () => effectsOf(decodeEntry(payload), rows.get(index) ?? null))) return;
     }
-    this.serve(watcher);
+    this.#serve(watcher);
   }
 }
 

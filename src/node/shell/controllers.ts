@@ -37,12 +37,12 @@ const REFUSALS: ReadonlySet<string> = new Set(['WRONG_CLUSTER', 'WRONG_NODE', 'R
 
 /** Keeps a stream to every router open. */
 export class ControllerLinks {
-  private readonly links: Reconnecting<Attachment>[] = [];
-  private readonly events: ControllerEvents;
-  private readonly log: Log;
-  private readonly timer: NodeJS.Timeout;
-  private readonly followed = new FollowedStore();
-  private sequence = 0;
+  readonly #links: Reconnecting<Attachment>[] = [];
+  readonly #events: ControllerEvents;
+  readonly #log: Log;
+  readonly #timer: NodeJS.Timeout;
+  readonly #followed = new FollowedStore();
+  #sequence = 0;
 
   constructor(options: {
     routers: readonly string[];
@@ -51,53 +51,53 @@ export class ControllerLinks {
     events: ControllerEvents;
     log: Log;
   }) {
-    this.events = options.events;
-    this.log = options.log;
+    this.#events = options.events;
+    this.#log = options.log;
     for (const address of options.routers) {
-      this.links.push(reconnecting((signals) => this.attach(address, options, signals)));
+      this.#links.push(reconnecting((signals) => this.#attach(address, options, signals)));
     }
-    this.timer = setInterval(() => this.heartbeat(), HEARTBEAT_MS);
+    this.#timer = setInterval(() => this.heartbeat(), HEARTBEAT_MS);
   }
 
-  private attach(
+  #attach(
     address: string,
     options: { connector: Connector; hello: () => Hello },
     signals: { up(): void; down(): void },
   ): Attachment {
-    const hello = { ...options.hello(), storeId: this.followed.current(performance.now()) };
+    const hello = { ...options.hello(), storeId: this.#followed.current(performance.now()) };
     let storeId = '';
     let follows = false;
-    const attachment = options.connector.attachController(address, hello, this.events.opening(), {
+    const attachment = options.connector.attachController(address, hello, this.#events.opening(), {
       onWelcome: (welcome) => {
         storeId = welcome.storeId;
-        if (!this.events.welcomed(welcome)) {
+        if (!this.#events.welcomed(welcome)) {
           const { clusterId } = welcome;
-          this.events.refused(
+          this.#events.refused(
             new RingkeepError('WRONG_CLUSTER', `the router at ${address} leads ${clusterId}`),
           );
           attachment.close();
           return;
         }
         signals.up();
-        this.log.info('controller_attached', { router: address });
+        this.#log.info('controller_attached', { router: address });
       },
       onMessage: (message) => {
-        if (message.addressCheck !== null) return this.addressChecked(address, message.addressCheck);
-        if (!this.followed.allows(storeId, performance.now())) {
-          this.log.error('second_router', { router: address, storeId });
+        if (message.addressCheck !== null) return this.#addressChecked(address, message.addressCheck);
+        if (!this.#followed.allows(storeId, performance.now())) {
+          this.#log.error('second_router', { router: address, storeId });
           attachment.close();
           return;
         }
         if (message.topology !== null && !follows) {
           follows = true;
-          this.followed.joined(storeId);
+          this.#followed.joined(storeId);
         }
-        this.events.message(message);
+        this.#events.message(message);
       },
       onEnd: (error) => {
-        if (follows) this.followed.left(storeId, performance.now());
-        this.log.debug('controller_detached', { router: address, code: error.code });
-        if (REFUSALS.has(error.code)) this.events.refused(error);
+        if (follows) this.#followed.left(storeId, performance.now());
+        this.#log.debug('controller_detached', { router: address, code: error.code });
+        if (REFUSALS.has(error.code)) this.#events.refused(error);
         signals.down();
       },
     });
@@ -105,28 +105,28 @@ export class ControllerLinks {
   }
 
   /** Such a message carries nothing else. */
-  private addressChecked(router: string, { address, trouble }: AddressCheck): void {
-    if (trouble === '') this.log.info('advertised_address_reached', { address, router });
-    else this.log.error('advertised_address_unreachable', { address, router, trouble });
+  #addressChecked(router: string, { address, trouble }: AddressCheck): void {
+    if (trouble === '') this.#log.info('advertised_address_reached', { address, router });
+    else this.#log.error('advertised_address_unreachable', { address, router, trouble });
   }
 
   /** Sends a heartbeat now, besides the regular ones. */
   heartbeat(): void {
-    this.sequence++;
-    this.send({ heartbeat: this.events.heartbeat(this.sequence) });
+    this.#sequence++;
+    this.send({ heartbeat: this.#events.heartbeat(this.#sequence) });
   }
 
   /** Sends to every router that is attached. */
   send(part: NodePart): void {
-    for (const link of this.links) if (link.current?.ready === true) link.current.send(part);
+    for (const link of this.#links) if (link.current?.ready === true) link.current.send(part);
   }
 
   get attached(): boolean {
-    return this.links.some((link) => link.current?.ready === true);
+    return this.#links.some((link) => link.current?.ready === true);
   }
 
   stop(): void {
-    clearInterval(this.timer);
-    for (const link of this.links) link.stop();
+    clearInterval(this.#timer);
+    for (const link of this.#links) link.stop();
   }
 }

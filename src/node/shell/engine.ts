@@ -27,72 +27,73 @@ export interface EngineOutputs {
 /** Runs one node core on real time. */
 export class Engine {
   readonly core: NodeCore;
-  private readonly store: Store;
-  private readonly outputs: EngineOutputs;
-  private readonly wall: () => number;
-  private wal: Wal | null = null;
-  private scheduled = false;
-  private stopped = false;
-  private tickedAt = performance.now();
+  readonly #store: Store;
+  readonly #outputs: EngineOutputs;
+  readonly #wall: () => number;
+  #wal: Wal | null = null;
+  #scheduled = false;
+  #stopped = false;
+  #tickedAt = performance.now();
 
   constructor(core: NodeCore, store: Store, outputs: EngineOutputs, wall = Date.now) {
-    this.wall = wall;
+    this.#wall = wall;
     this.core = core;
-    this.store = store;
-    this.outputs = outputs;
+    this.#store = store;
+    this.#outputs = outputs;
   }
 
   /** Hands over the WAL, which needs the engine as its listener before it exists. */
   attachWal(wal: Wal): void {
-    this.wal = wal;
+    this.#wal = wal;
   }
 
   /** Feeds one event to the core; its effects are carried out at the end of this event-loop turn. */
   run(event: (core: NodeCore) => void): void {
-    if (this.stopped) return;
+    if (this.#stopped) return;
     try {
-      this.core.advance(performance.now(), this.wall());
+      this.core.advance(performance.now(), this.#wall());
       event(this.core);
     } catch (error) {
       return this.fail(error);
     }
-    if (this.scheduled) return;
-    this.scheduled = true;
-    setImmediate(() => this.carryOut());
+    if (this.#scheduled) return;
+    this.#scheduled = true;
+    setImmediate(() => this.#carryOut());
   }
 
   /** Called every `TICK_MS`: tells the core how much later than that it is. */
   tick(): void {
     const now = performance.now();
-    const lateMs = Math.max(0, now - this.tickedAt - TICK_MS);
-    this.tickedAt = now;
+    const lateMs = Math.max(0, now - this.#tickedAt - TICK_MS);
+    this.#tickedAt = now;
     this.run((core) => core.tick(lateMs));
   }
 
   /** Ends the node for good. */
   fail(error: unknown): void {
-    if (this.stopped) return;
-    this.stopped = true;
-    this.outputs.failed(error instanceof Error ? error : new Error(String(error)));
+    if (this.#stopped) return;
+    this.#stopped = true;
+    this.#outputs.failed(error instanceof Error ? error : new Error(String(error)));
   }
 
   /** Takes no more events; what is scheduled is dropped. */
   stop(): void {
-    this.stopped = true;
+    this.#stopped = true;
   }
 
-  private carryOut(): void {
-    this.scheduled = false;
-    if (this.stopped) return;
+  #carryOut(): void {
+    this.#scheduled = false;
+    if (this.#stopped) return;
     try {
-      this.perform(this.core.take());
+      this.#perform(this.core.take());
     } catch (error) {
       this.fail(error);
     }
   }
 
-  private perform(effects: Effects): void {
-    const { wal, outputs } = this;
+  #perform(effects: Effects): void {
+    const wal = this.#wal;
+    const outputs = this.#outputs;
     if (wal !== null) {
       let lsn = 0;
       for (const record of effects.wal) lsn = wal.append(record);
@@ -103,16 +104,16 @@ export class Engine {
       }
       if (effects.walFloors !== null) wal.truncateHead(effects.walFloors.floors, effects.walFloors.keepBytes);
     }
-    for (const effect of effects.store) this.performStore(effect);
-    this.sendPeers(effects.peers);
+    for (const effect of effects.store) this.#performStore(effect);
+    this.#sendPeers(effects.peers);
     const { sealReplies, reports } = effects;
     if (sealReplies.length > 0 || reports.length > 0) outputs.sendController({ sealReplies, reports });
-    this.reply(effects.replies);
+    this.#reply(effects.replies);
     for (const event of effects.events) outputs.event(event);
     if (effects.topologyChanged !== null) outputs.topologyChanged(effects.topologyChanged);
   }
 
-  private sendPeers(peers: Effects['peers']): void {
+  #sendPeers(peers: Effects['peers']): void {
     if (peers.length === 0) return;
     const batches = new Map<string, PeerMessage[]>();
     for (const { node, message } of peers) {
@@ -120,10 +121,10 @@ export class Engine {
       if (batch === undefined) batches.set(node, [message]);
       else batch.push(message);
     }
-    for (const [node, batch] of batches) this.outputs.sendPeers(node, batch);
+    for (const [node, batch] of batches) this.#outputs.sendPeers(node, batch);
   }
 
-  private reply(replies: Effects['replies']): void {
+  #reply(replies: Effects['replies']): void {
     if (replies.length === 0) return;
     const batches = new Map<number, Reply[]>();
     for (const { connection, reply } of replies) {
@@ -131,11 +132,11 @@ export class Engine {
       if (batch === undefined) batches.set(connection, [reply]);
       else batch.push(reply);
     }
-    for (const [connection, batch] of batches) this.outputs.reply(connection, batch);
+    for (const [connection, batch] of batches) this.#outputs.reply(connection, batch);
   }
 
-  private performStore(effect: StoreEffect): void {
-    const { store } = this;
+  #performStore(effect: StoreEffect): void {
+    const store = this.#store;
     switch (effect.kind) {
       case 'write':
         return store.write(effect.batch, (error) => this.run(() => effect.done(error)));

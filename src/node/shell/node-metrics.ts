@@ -16,39 +16,39 @@ export interface NodeFigures extends CoreFigures {
 /** The registry of one node. */
 export class NodeMetrics {
   readonly registry: Registry;
-  private readonly replies: Counter<'result'>;
-  private readonly events: Counter<'event'>;
-  private readonly lost: Counter;
-  private readonly scrubs: Counter<'result'>;
-  private readonly scrubbedAt: Gauge<'result'>;
+  readonly #replies: Counter<'result'>;
+  readonly #events: Counter<'event'>;
+  readonly #lost: Counter;
+  readonly #scrubs: Counter<'result'>;
+  readonly #scrubbedAt: Gauge<'result'>;
 
   constructor(nodeId: string, figures: () => NodeFigures, storage: () => StorageFigures) {
     this.registry = createRegistry({ process: 'node', node: nodeId });
     const registers = [this.registry];
-    this.replies = new Counter({
+    this.#replies = new Counter({
       name: 'ringkeep_node_replies_total',
       help: 'Replies to requests by result: value, receipt, rows or an error code.',
       labelNames: ['result'],
       registers,
     });
-    this.events = new Counter({
+    this.#events = new Counter({
       name: 'ringkeep_node_events_total',
       help: 'Events of the replicas: leaderships, snapshots, damage.',
       labelNames: ['event'],
       registers,
     });
-    this.lost = new Counter({
+    this.#lost = new Counter({
       name: 'ringkeep_node_leader_writes_lost_total',
       help: 'Writes acknowledged at `leader` that a failover has truncated here.',
       registers,
     });
-    this.scrubs = new Counter({
+    this.#scrubs = new Counter({
       name: 'ringkeep_node_scrubs_total',
       help: 'Scrubs of partitions led here, by result.',
       labelNames: ['result'],
       registers,
     });
-    this.scrubbedAt = new Gauge({
+    this.#scrubbedAt = new Gauge({
       name: 'ringkeep_node_scrub_last_timestamp_seconds',
       help: 'When a scrub of a partition led here last had this result.',
       labelNames: ['result'],
@@ -86,11 +86,11 @@ export class NodeMetrics {
         this.inc({ direction: 'received', by: 'log' }, receivedLogBytes);
       },
     });
-    this.registerFigures(figures);
-    this.registerStorage(storage);
+    this.#registerFigures(figures);
+    this.#registerStorage(storage);
   }
 
-  private registerFigures(figures: () => NodeFigures): void {
+  #registerFigures(figures: () => NodeFigures): void {
     const registers = [this.registry];
     const gauge = (name: string, help: string, read: (now: NodeFigures) => number): void => {
       new Gauge({
@@ -149,7 +149,7 @@ export class NodeMetrics {
   }
 
   /** What is written how often, how much is on the disk, and how long writers waited. A ratio that is not known is NaN. */
-  private registerStorage(storage: () => StorageFigures): void {
+  #registerStorage(storage: () => StorageFigures): void {
     const registers = [this.registry];
     // LevelDB is asked once for all metrics of a scrape, which are collected in one go.
     let figures: StorageFigures | null = null;
@@ -216,16 +216,16 @@ export class NodeMetrics {
       const name = failure?.code ?? result;
       counts.set(name, (counts.get(name) ?? 0) + 1);
     }
-    for (const [result, count] of counts) this.replies.inc({ result }, count);
+    for (const [result, count] of counts) this.#replies.inc({ result }, count);
   }
 
   /** Counts an event of the core. */
   event(event: CoreEvent): void {
-    this.events.inc({ event: event.event });
-    if (event.event === 'leader_writes_lost') this.lost.inc(Number(event.lost));
+    this.#events.inc({ event: event.event });
+    if (event.event === 'leader_writes_lost') this.#lost.inc(Number(event.lost));
     if (!event.event.startsWith('scrub_')) return;
     const result = String(event.result);
-    this.scrubs.inc({ result });
-    this.scrubbedAt.set({ result }, Date.now() / 1_000);
+    this.#scrubs.inc({ result });
+    this.#scrubbedAt.set({ result }, Date.now() / 1_000);
   }
 }

@@ -33,14 +33,14 @@ export interface PeerEvents {
 
 /** Keeps the replication links of one node. */
 export class PeerLinks {
-  private readonly nodeId: string;
-  private readonly connector: Connector;
-  private readonly overrides: ReadonlyMap<string, string>;
-  private readonly hello: (expectedNode: string) => Hello;
-  private readonly events: PeerEvents;
-  private readonly log: Log;
-  private readonly inbound = new Map<string, Inbound>();
-  private readonly outbound = new Map<string, PeerPush>();
+  readonly #nodeId: string;
+  readonly #connector: Connector;
+  readonly #overrides: ReadonlyMap<string, string>;
+  readonly #hello: (expectedNode: string) => Hello;
+  readonly #events: PeerEvents;
+  readonly #log: Log;
+  readonly #inbound = new Map<string, Inbound>();
+  readonly #outbound = new Map<string, PeerPush>();
 
   constructor(options: {
     nodeId: string;
@@ -50,42 +50,42 @@ export class PeerLinks {
     events: PeerEvents;
     log: Log;
   }) {
-    this.nodeId = options.nodeId;
-    this.connector = options.connector;
-    this.overrides = options.overrides;
-    this.hello = options.hello;
-    this.events = options.events;
-    this.log = options.log;
+    this.#nodeId = options.nodeId;
+    this.#connector = options.connector;
+    this.#overrides = options.overrides;
+    this.#hello = options.hello;
+    this.#events = options.events;
+    this.#log = options.log;
   }
 
   /** Follows the addresses of the topology: subscribes to every other node. */
   follow(nodes: readonly NodeRecord[]): void {
     for (const node of nodes) {
-      if (node.id === this.nodeId) continue;
-      const address = this.overrides.get(node.id) ?? node.address;
-      const known = this.inbound.get(node.id);
+      if (node.id === this.#nodeId) continue;
+      const address = this.#overrides.get(node.id) ?? node.address;
+      const known = this.#inbound.get(node.id);
       if (node.membership === 'NODE_GONE') {
         known?.link.stop();
-        this.inbound.delete(node.id);
+        this.#inbound.delete(node.id);
         continue;
       }
       if (known?.address === address) continue;
       known?.link.stop();
-      this.inbound.set(node.id, { address, link: this.subscribe(node.id, address) });
+      this.#inbound.set(node.id, { address, link: this.#subscribe(node.id, address) });
     }
   }
 
-  private subscribe(node: string, address: string): Reconnecting<Subscription> {
+  #subscribe(node: string, address: string): Reconnecting<Subscription> {
     return reconnecting((signals) =>
-      this.connector.subscribePeer(address, this.hello(node), {
+      this.#connector.subscribePeer(address, this.#hello(node), {
         onWelcome: ({ protocol }) => {
           signals.up();
-          this.log.info('peer_link_up', { peer: node, address, protocol });
-          this.events.speaks(node, protocol);
+          this.#log.info('peer_link_up', { peer: node, address, protocol });
+          this.#events.speaks(node, protocol);
         },
-        onMessages: (messages) => this.events.messages(node, messages),
+        onMessages: (messages) => this.#events.messages(node, messages),
         onEnd: (error) => {
-          this.log.debug('peer_link_down', { peer: node, address, code: error.code });
+          this.#log.debug('peer_link_down', { peer: node, address, code: error.code });
           signals.down();
         },
       }),
@@ -96,15 +96,15 @@ export class PeerLinks {
   readonly service: ReplicationHandler = {
     onSubscribe: (peer: Peer, push: PeerPush) => {
       const { nodeId, role } = peer.hello;
-      if (role !== 'node' || nodeId === '' || nodeId === this.nodeId) {
+      if (role !== 'node' || nodeId === '' || nodeId === this.#nodeId) {
         throw new RingkeepError('INVALID_ARGUMENT', 'only another node subscribes to replication');
       }
-      this.outbound.get(nodeId)?.close();
-      this.outbound.set(nodeId, push);
-      this.events.connected(nodeId);
+      this.#outbound.get(nodeId)?.close();
+      this.#outbound.set(nodeId, push);
+      this.#events.connected(nodeId);
       return {
         onEnd: () => {
-          if (this.outbound.get(nodeId) === push) this.outbound.delete(nodeId);
+          if (this.#outbound.get(nodeId) === push) this.#outbound.delete(nodeId);
         },
       };
     },
@@ -112,16 +112,16 @@ export class PeerLinks {
 
   /** Sends to a node if it is subscribed and keeps up. */
   send(node: string, messages: PeerMessage[]): void {
-    this.outbound.get(node)?.push(messages);
+    this.#outbound.get(node)?.push(messages);
   }
 
   /** Nodes that are subscribed here. */
   get connected(): number {
-    return this.outbound.size;
+    return this.#outbound.size;
   }
 
   stop(): void {
-    for (const { link } of this.inbound.values()) link.stop();
-    this.inbound.clear();
+    for (const { link } of this.#inbound.values()) link.stop();
+    this.#inbound.clear();
   }
 }

@@ -27,22 +27,22 @@ import { hashPartition } from './partition-hash.ts';
 
 /** Sessions of clients and routers. */
 export class Sessions {
-  private readonly connections = new Map<number, SessionConnection>();
-  private nextConnection = 1;
-  private readonly engine: Engine;
-  private readonly counted: (replies: readonly Reply[]) => void;
+  readonly #connections = new Map<number, SessionConnection>();
+  #nextConnection = 1;
+  readonly #engine: Engine;
+  readonly #counted: (replies: readonly Reply[]) => void;
 
   constructor(engine: Engine, counted: (replies: readonly Reply[]) => void) {
-    this.engine = engine;
-    this.counted = counted;
+    this.#engine = engine;
+    this.#counted = counted;
   }
 
   readonly service: KeyValueHandler = {
     onSession: (peer, connection) => {
-      const number = this.nextConnection++;
+      const number = this.#nextConnection++;
       const clientId = peer.hello.role === 'router' ? NO_BYTES : peer.hello.clientId;
-      this.connections.set(number, connection);
-      const { engine } = this;
+      this.#connections.set(number, connection);
+      const engine = this.#engine;
       return {
         onRequests: (requests) =>
           engine.run((core) => {
@@ -54,7 +54,7 @@ export class Sessions {
           }),
         onCredits: () => {},
         onEnd: () => {
-          this.connections.delete(number);
+          this.#connections.delete(number);
           engine.run((core) => core.connectionClosed(number));
         },
       };
@@ -62,40 +62,40 @@ export class Sessions {
   };
 
   reply(connection: number, replies: Reply[]): void {
-    this.counted(replies);
-    this.connections.get(connection)?.reply(replies);
+    this.#counted(replies);
+    this.#connections.get(connection)?.reply(replies);
   }
 
   get count(): number {
-    return this.connections.size;
+    return this.#connections.size;
   }
 }
 
 /** Watchers of the topology: the full one first, then every change. */
 export class TopologyWatchers {
-  private readonly watchers = new Set<TopologyPush>();
-  private readonly full: () => Topology | null;
+  readonly #watchers = new Set<TopologyPush>();
+  readonly #full: () => Topology | null;
 
   constructor(full: () => Topology | null) {
-    this.full = full;
+    this.#full = full;
   }
 
   readonly service: TopologyHandler = {
     onWatch: (_peer, push) => {
-      const topology = this.full();
+      const topology = this.#full();
       if (topology === null) {
         const details = { retryAfterMs: 100 };
         throw new RingkeepError('NOT_READY', 'the node knows no topology yet', 'not_applied', details);
       }
-      this.watchers.add(push);
+      this.#watchers.add(push);
       push.send(topology);
-      return { onEnd: () => this.watchers.delete(push) };
+      return { onEnd: () => this.#watchers.delete(push) };
     },
   };
 
   /** Pushes a change to everybody. */
   push(change: Topology): void {
-    for (const watcher of this.watchers) watcher.send(change);
+    for (const watcher of this.#watchers) watcher.send(change);
   }
 }
 

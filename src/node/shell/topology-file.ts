@@ -28,69 +28,69 @@ export function readTopology(disk: Disk): Topology | null {
 
 /** Writes the newest of the topologies it is given, one at a time and with pauses, without blocking. */
 export class TopologyFile {
-  private readonly disk: Disk;
-  private readonly failed: (error: DiskError) => void;
-  private next: Topology | null = null;
-  private writing = false;
-  private pausing: NodeJS.Timeout | null = null;
-  private closed = false;
+  readonly #disk: Disk;
+  readonly #failed: (error: DiskError) => void;
+  #next: Topology | null = null;
+  #writing = false;
+  #pausing: NodeJS.Timeout | null = null;
+  #closed = false;
 
   constructor(disk: Disk, failed: (error: DiskError) => void) {
-    this.disk = disk;
-    this.failed = failed;
+    this.#disk = disk;
+    this.#failed = failed;
   }
 
   /** Remembers a topology to be written. */
   save(topology: Topology): void {
-    this.next = topology;
-    if (!this.writing && this.pausing === null && !this.closed) this.write();
+    this.#next = topology;
+    if (!this.#writing && this.#pausing === null && !this.#closed) this.#write();
   }
 
   /** Writes nothing more. */
   close(): void {
-    this.closed = true;
-    if (this.pausing !== null) clearTimeout(this.pausing);
+    this.#closed = true;
+    if (this.#pausing !== null) clearTimeout(this.#pausing);
   }
 
-  private write(): void {
-    const packed = packr.pack(this.next);
-    this.next = null;
-    this.writing = true;
+  #write(): void {
+    const packed = packr.pack(this.#next);
+    this.#next = null;
+    this.#writing = true;
     const bytes = Buffer.allocUnsafe(4 + packed.byteLength);
     bytes.set(packed, 4);
     bytes.writeUInt32LE(crc32c(packed), 0);
     try {
-      const file = this.disk.openSync(TEMPORARY, true);
+      const file = this.#disk.openSync(TEMPORARY, true);
       file.truncateSync(0);
       file.write(0, [bytes], (writeError) => {
-        if (writeError !== null) return this.ended(writeError, () => file.closeSync());
-        file.sync((syncError) => this.ended(syncError, () => file.closeSync()));
+        if (writeError !== null) return this.#ended(writeError, () => file.closeSync());
+        file.sync((syncError) => this.#ended(syncError, () => file.closeSync()));
       });
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
-      this.ended(error, () => {});
+      this.#ended(error, () => {});
     }
   }
 
-  private publish(): void {
+  #publish(): void {
     try {
-      this.disk.renameSync(TEMPORARY, TOPOLOGY_NAME);
+      this.#disk.renameSync(TEMPORARY, TOPOLOGY_NAME);
     } catch (error) {
       // A full directory must not end the node: the file is a convenience, and is written again with the next change.
       if (!(error instanceof DiskError)) throw error;
-      this.failed(error);
+      this.#failed(error);
     }
   }
 
-  private ended(error: DiskError | null, close: () => void): void {
-    this.writing = false;
+  #ended(error: DiskError | null, close: () => void): void {
+    this.#writing = false;
     close();
-    if (this.closed) return;
-    if (error === null) this.publish();
-    else this.failed(error);
-    this.pausing = setTimeout(() => {
-      this.pausing = null;
-      if (this.next !== null) this.write();
+    if (this.#closed) return;
+    if (error === null) this.#publish();
+    else this.#failed(error);
+    this.#pausing = setTimeout(() => {
+      this.#pausing = null;
+      if (this.#next !== null) this.#write();
     }, PAUSE_MS);
   }
 }

@@ -19,10 +19,10 @@ import type { RebalanceRecord } from './types.ts';
 
 /** Part of one controller run. Only once the cluster is formed. */
 export class Moves {
-  private readonly context: Context;
+  readonly #context: Context;
 
   constructor(context: Context) {
-    this.context = context;
+    this.#context = context;
   }
 
   /**
@@ -33,8 +33,8 @@ export class Moves {
     if (this.isGone(node)) throw new RingkeepError('INVALID_ARGUMENT', `there is no node ${node}`);
     if (membership === 'NODE_GONE')
       throw new RingkeepError('INVALID_ARGUMENT', 'nodes are forgotten otherwise');
-    wishMembership(this.context, node, membership);
-    writeNodes(this.context, now);
+    wishMembership(this.#context, node, membership);
+    writeNodes(this.#context, now);
   }
 
   /**
@@ -43,15 +43,15 @@ export class Moves {
    * @throws RingkeepError INVALID_ARGUMENT, NOT_READY while a partition's record is not known
    */
   forget(now: number, node: string): void {
-    const obstacle = obstacleToForget(this.context, node);
+    const obstacle = obstacleToForget(this.#context, node);
     if (obstacle !== null) throw obstacle;
-    wishMembership(this.context, node, 'NODE_GONE');
-    writeNodes(this.context, now);
+    wishMembership(this.#context, node, 'NODE_GONE');
+    writeNodes(this.#context, now);
   }
 
   /** Whether a node was forgotten and has not come back. */
   isGone(node: string): boolean {
-    return isGone(this.context.store.node(node));
+    return isGone(this.#context.store.node(node));
   }
 
   /**
@@ -59,64 +59,64 @@ export class Moves {
    * @throws RingkeepError INVALID_ARGUMENT
    */
   configure(change: MoveConfiguration): void {
-    wishConfiguration(this.context, change);
-    stepConfiguration(this.context);
+    wishConfiguration(this.#context, change);
+    stepConfiguration(this.#context);
   }
 
   /** Whether all that was asked for of nodes and settings is stored. */
   get configured(): boolean {
-    return isConfigured(this.context);
+    return isConfigured(this.#context);
   }
 
   /** Asks for a plan to be made and begun now, also after one was aborted; `status` tells what comes of it. */
   run(): void {
-    this.context.wishes.plan = true;
+    this.#context.wishes.plan = true;
   }
 
   /** Asks for the plan that runs to be ended: what has been begun is taken back, or ended where it cannot be. */
   abort(): void {
-    this.context.wishes.abort = true;
+    this.#context.wishes.abort = true;
   }
 
   /** Whether a plan that was asked for, or the end of one, is still to be stored. */
   get pending(): boolean {
-    const { store, wishes } = this.context;
+    const { store, wishes } = this.#context;
     return wishes.plan || wishes.abort || store.busy('cluster');
   }
 
   /** The last plan as it is stored; id empty, state none: there was none yet. */
   get plan(): Pick<RebalanceRecord, 'id'> & Pick<RebalanceStatus, 'state'> {
-    return this.context.store.rebalance() ?? { id: '', state: 'none' };
+    return this.#context.store.rebalance() ?? { id: '', state: 'none' };
   }
 
   /** Returns the nodes that have more voters than their share allows once these moves are done. */
   overfull(now: number, moves: readonly VoterMove[]): NodeLoad[] {
-    return overfullNow(this.context, now, moves);
+    return overfullNow(this.#context, now, moves);
   }
 
   /** Returns how the moves stand. */
   status(now: number): RebalanceStatus {
-    return rebalanceStatus(this.context, now);
+    return rebalanceStatus(this.#context, now);
   }
 
   /** Returns what would be moved if that began now. */
   preview(now: number): PlacementPlan {
-    return previewMoves(this.context, now);
+    return previewMoves(this.#context, now);
   }
 
   /** Returns why the voters of a partition are where they are, as far as records are known. */
   explain(now: number, partition: number): ReplicaChoice[] {
-    return explainReplicas(this.context, now, partition);
+    return explainReplicas(this.#context, now, partition);
   }
 
   /** What is confirmed of the settings, and of the replication factor. */
   get configuration(): { readonly settings: MoveSettings; readonly replicationFactor: number } {
-    const { replicationFactor } = this.context.store.cluster()!;
-    return { settings: moveSettingsOf(this.context), replicationFactor };
+    const { replicationFactor } = this.#context.store.cluster()!;
+    return { settings: moveSettingsOf(this.#context), replicationFactor };
   }
 
   /** Node of a partition's recorded leader; null: none. */
   leaderOf(partition: number): string | null {
-    return this.context.partitions.get(partition)?.record?.leader?.node ?? null;
+    return this.#context.partitions.get(partition)?.record?.leader?.node ?? null;
   }
 }

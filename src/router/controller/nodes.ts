@@ -62,38 +62,38 @@ function smoothed(before: number | undefined, now: number): number {
 
 /** All nodes, attached or only known from the store. */
 export class NodeRegistry {
-  private readonly detector: FailureDetector;
-  private readonly nodes = new Map<string, MutableNode>();
-  private readonly watched = new Set<string>();
+  readonly #detector: FailureDetector;
+  readonly #nodes = new Map<string, MutableNode>();
+  readonly #watched = new Set<string>();
   /** The furthest durable position that a node has told of its directory. */
-  private readonly heard = new Map<string, { incarnation: string; run: string; durableLsn: number }>();
-  private verdicts = new Map<string, Verdict>();
+  readonly #heard = new Map<string, { incarnation: string; run: string; durableLsn: number }>();
+  #verdicts = new Map<string, Verdict>();
   /** Since when a node has been known to be dead. */
-  private readonly deadSince = new Map<string, number>();
+  readonly #deadSince = new Map<string, number>();
 
   constructor(detector: Partial<DetectorOptions>) {
-    this.detector = new FailureDetector(detector);
+    this.#detector = new FailureDetector(detector);
   }
 
   /** Watches a node that records name, so that one that never comes is found dead. */
   expect(now: number, node: string): void {
-    this.watched.add(node);
-    this.detector.watch(now, node);
-    if (!this.verdicts.has(node)) this.verdicts.set(node, this.detector.verdict(now, node));
+    this.#watched.add(node);
+    this.#detector.watch(now, node);
+    if (!this.#verdicts.has(node)) this.#verdicts.set(node, this.#detector.verdict(now, node));
   }
 
   attach(now: number, id: string, attachment: NodeAttachment, storedRun: string): void {
-    const previous = this.nodes.get(id);
+    const previous = this.#nodes.get(id);
     const reports = new Map<number, Map<string, ReplicaReport>>();
     for (const report of attachment.reports) setReport(reports, report);
     const { incarnation } = attachment;
     const { runs, durableLsn } = attachment.register;
     const run = runs.at(-1) ?? '';
-    const heard = this.heard.get(id);
+    const heard = this.#heard.get(id);
     const lsn = heard?.incarnation === incarnation && heard.run !== run ? heard.durableLsn : 0;
     const regressed =
       durableLsn < lsn ? `its WAL ends at ${durableLsn}, it had told ${lsn} to be durable` : '';
-    this.nodes.set(id, {
+    this.#nodes.set(id, {
       id,
       attached: true,
       session: (previous?.session ?? 0) + 1,
@@ -109,25 +109,25 @@ export class NodeRegistry {
       reports,
       loads: new Map(),
     });
-    if (regressed === '') this.hear(id, durableLsn);
+    if (regressed === '') this.#hear(id, durableLsn);
     this.expect(now, id);
-    this.detector.connected(now, id);
-    this.verdicts.set(id, this.detector.verdict(now, id));
+    this.#detector.connected(now, id);
+    this.#verdicts.set(id, this.#detector.verdict(now, id));
   }
 
   detach(now: number, id: string): void {
-    const node = this.nodes.get(id);
+    const node = this.#nodes.get(id);
     if (node === undefined) return;
     node.attached = false;
-    this.detector.disconnected(now, id);
+    this.#detector.disconnected(now, id);
   }
 
   heartbeat(now: number, id: string, heartbeat: Heartbeat): void {
-    this.detector.heartbeat(now, id);
-    const node = this.nodes.get(id);
+    this.#detector.heartbeat(now, id);
+    const node = this.#nodes.get(id);
     if (node === undefined) return;
     node.heartbeat = heartbeat;
-    this.hear(id, heartbeat.durableLsn);
+    this.#hear(id, heartbeat.durableLsn);
     const { figures } = heartbeat;
     if (figures.length === 0) return;
     const { loads } = node;
@@ -138,52 +138,52 @@ export class NodeRegistry {
 
   /** Requests per second that a node takes as leader of a partition, as far as it has told. */
   loadOf(partition: number, id: string): number {
-    return this.nodes.get(id)?.loads.get(partition) ?? 0;
+    return this.#nodes.get(id)?.loads.get(partition) ?? 0;
   }
 
-  private hear(id: string, durableLsn: number): void {
-    const { incarnation, run } = this.nodes.get(id)!;
-    const heard = this.heard.get(id);
+  #hear(id: string, durableLsn: number): void {
+    const { incarnation, run } = this.#nodes.get(id)!;
+    const heard = this.#heard.get(id);
     const most = heard?.incarnation === incarnation ? Math.max(heard.durableLsn, durableLsn) : durableLsn;
-    this.heard.set(id, { incarnation, run, durableLsn: durableLsn === LOG_END_LOST ? 0 : most });
+    this.#heard.set(id, { incarnation, run, durableLsn: durableLsn === LOG_END_LOST ? 0 : most });
   }
 
   /** Forgets a node's stream: its run may not take part. */
   refuse(now: number, id: string): void {
     this.detach(now, id);
-    this.nodes.delete(id);
+    this.#nodes.delete(id);
   }
 
   report(id: string, report: ReplicaReport): void {
-    const node = this.nodes.get(id);
+    const node = this.#nodes.get(id);
     if (node !== undefined) setReport(node.reports, report);
   }
 
   /** Advances the detector; returns the nodes whose life or death is news. */
   tick(now: number): { node: string; verdict: Verdict }[] {
-    this.detector.tick(now);
+    this.#detector.tick(now);
     const changed: { node: string; verdict: Verdict }[] = [];
-    for (const node of this.watched) {
-      const verdict = this.detector.verdict(now, node);
-      const before = this.verdicts.get(node);
+    for (const node of this.#watched) {
+      const verdict = this.#detector.verdict(now, node);
+      const before = this.#verdicts.get(node);
       // The reason is that of the moment of death: it does not change while the node stays dead.
       if (before !== undefined && before.alive === verdict.alive && !verdict.alive) continue;
-      this.verdicts.set(node, verdict);
+      this.#verdicts.set(node, verdict);
       if (before?.alive !== verdict.alive) changed.push({ node, verdict });
-      if (verdict.alive) this.deadSince.delete(node);
-      else if (!this.deadSince.has(node)) this.deadSince.set(node, now);
+      if (verdict.alive) this.#deadSince.delete(node);
+      else if (!this.#deadSince.has(node)) this.#deadSince.set(node, now);
     }
     return changed;
   }
 
   /** For how long a node has been dead, ms; 0: it is not. */
   deadFor(now: number, id: string): number {
-    const since = this.deadSince.get(id);
+    const since = this.#deadSince.get(id);
     return since === undefined || this.isAlive(id) ? 0 : now - since;
   }
 
   verdict(id: string): Verdict {
-    return this.verdicts.get(id) ?? { alive: false, reason: 'unknown node', phi: 0 };
+    return this.#verdicts.get(id) ?? { alive: false, reason: 'unknown node', phi: 0 };
   }
 
   isAlive(id: string): boolean {
@@ -192,16 +192,16 @@ export class NodeRegistry {
 
   /** The node if its stream is up and nothing speaks against it. */
   live(id: string): NodeState | null {
-    const node = this.nodes.get(id);
+    const node = this.#nodes.get(id);
     return node?.attached === true && this.isAlive(id) ? node : null;
   }
 
   get(id: string): NodeState | undefined {
-    return this.nodes.get(id);
+    return this.#nodes.get(id);
   }
 
   all(): NodeState[] {
-    return [...this.nodes.values()];
+    return [...this.#nodes.values()];
   }
 
   attached(): NodeState[] {
@@ -209,11 +209,11 @@ export class NodeRegistry {
   }
 
   watchedIds(): string[] {
-    return [...this.watched].sort();
+    return [...this.#watched].sort();
   }
 
   isDraining(id: string): boolean {
-    return this.nodes.get(id)?.heartbeat?.draining === true;
+    return this.#nodes.get(id)?.heartbeat?.draining === true;
   }
 
   /** Nodes that may be given leaderships, sorted. */
@@ -227,11 +227,11 @@ export class NodeRegistry {
   /** The last report of a replica on its node's last stream. */
   reportOf(partition: number, replica: Replica | Leader): ReplicaReport | undefined {
     const id = 'id' in replica ? replica.id : replica.replica;
-    return this.nodes.get(replica.node)?.reports.get(partition)?.get(id);
+    return this.#nodes.get(replica.node)?.reports.get(partition)?.get(id);
   }
 
   health(partition: number, replica: Replica): ReplicaHealth {
-    const node = this.nodes.get(replica.node);
+    const node = this.#nodes.get(replica.node);
     if (node === undefined || !node.attached) return 'unknown';
     const report = this.reportOf(partition, replica);
     if (report === undefined) {
@@ -244,13 +244,13 @@ export class NodeRegistry {
 
   /** Names a new replica for the present run of a node that has been attached. */
   mintReplica(id: string, random: Random): Replica {
-    const { incarnation, boot } = this.nodes.get(id)!;
+    const { incarnation, boot } = this.#nodes.get(id)!;
     return { id: makeReplicaId({ node: id, incarnation, boot }, random.id()), node: id };
   }
 
   /** Returns the record that should be stored for a node beside its former runs, or null while it is not attached. */
   recordOf(id: string): Omit<NodeRecord, 'formerRuns'> | null {
-    const node = this.nodes.get(id);
+    const node = this.#nodes.get(id);
     if (node?.attached !== true) return null;
     const { alive, reason } = this.verdict(id);
     const { incarnation, boot, run, register } = node;

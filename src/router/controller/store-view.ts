@@ -25,26 +25,26 @@ export interface Settled {
 
 /** Entries by key and the requests in flight. */
 export class StoreView {
-  private readonly entries = new Map<StoreKey, StoreEntry>();
-  private readonly outstanding = new Map<number, readonly StoreKey[]>();
-  private readonly writes = new Map<number, readonly StoreChange[]>();
-  private readonly busyKeys = new Set<StoreKey>();
+  readonly #entries = new Map<StoreKey, StoreEntry>();
+  readonly #outstanding = new Map<number, readonly StoreKey[]>();
+  readonly #writes = new Map<number, readonly StoreChange[]>();
+  readonly #busyKeys = new Set<StoreKey>();
   /** Newest revision that was told of a key since its last request was sent. */
-  private readonly toldRevisions = new Map<StoreKey, number>();
+  readonly #toldRevisions = new Map<StoreKey, number>();
   /** Reads that failed, to be sent again at a time. */
-  private retries: { at: number; keys: readonly StoreKey[] }[] = [];
-  private nextTag = 1;
-  private casEffects: CasEffect[] = [];
-  private readEffects: ReadEffect[] = [];
+  #retries: { at: number; keys: readonly StoreKey[] }[] = [];
+  #nextTag = 1;
+  #casEffects: CasEffect[] = [];
+  #readEffects: ReadEffect[] = [];
 
   /** Sets the confirmed state at the start. */
   load(entries: readonly StoreEntry[]): void {
-    assert(this.entries.size === 0 && this.outstanding.size === 0, 'the store is loaded once, first');
-    for (const entry of entries) this.entries.set(entry.key, entry);
+    assert(this.#entries.size === 0 && this.#outstanding.size === 0, 'the store is loaded once, first');
+    for (const entry of entries) this.#entries.set(entry.key, entry);
   }
 
   cluster(): ClusterRecord | null {
-    const entry = this.entries.get('cluster');
+    const entry = this.#entries.get('cluster');
     return entry?.key === 'cluster' ? entry.value : null;
   }
 
@@ -59,25 +59,25 @@ export class StoreView {
   }
 
   partition(partition: number): PartitionRecord | null {
-    const entry = this.entries.get(`partition/${partition}`);
+    const entry = this.#entries.get(`partition/${partition}`);
     return entry === undefined ? null : (entry.value as PartitionRecord);
   }
 
   node(id: string): NodeRecord | null {
-    const entry = this.entries.get(`node/${id}`);
+    const entry = this.#entries.get(`node/${id}`);
     return entry === undefined ? null : (entry.value as NodeRecord);
   }
 
   nodes(): NodeRecord[] {
     const found: NodeRecord[] = [];
-    for (const [key, entry] of this.entries)
+    for (const [key, entry] of this.#entries)
       if (key.startsWith('node/')) found.push(entry.value as NodeRecord);
     return found;
   }
 
   partitions(): PartitionRecord[] {
     const found: PartitionRecord[] = [];
-    for (const [key, entry] of this.entries) {
+    for (const [key, entry] of this.#entries) {
       if (key.startsWith('partition/')) found.push(entry.value as PartitionRecord);
     }
     return found;
@@ -86,65 +86,65 @@ export class StoreView {
   /** Grows with every change of any key, and is the same for every controller that has seen the same entries. */
   revision(): number {
     let sum = 0;
-    for (const entry of this.entries.values()) sum += entry.revision;
+    for (const entry of this.#entries.values()) sum += entry.revision;
     return sum;
   }
 
   revisionOf(key: StoreKey): number {
-    return this.entries.get(key)?.revision ?? 0;
+    return this.#entries.get(key)?.revision ?? 0;
   }
 
   busy(key: StoreKey): boolean {
-    return this.busyKeys.has(key);
+    return this.#busyKeys.has(key);
   }
 
   /** Sends one compare-and-swap of all of `entries` from their confirmed revisions. */
   write(entries: readonly StoreEntry[]): void {
-    const tag = this.begin(entries.map((entry) => entry.key));
+    const tag = this.#begin(entries.map((entry) => entry.key));
     const changes = entries.map((entry) => ({ expectedRevision: this.revisionOf(entry.key), entry }));
     for (const { expectedRevision, entry } of changes) {
       assert(entry.revision > expectedRevision, `revision of ${entry.key} grows`);
     }
-    this.writes.set(tag, changes);
-    this.casEffects.push({ tag, changes });
+    this.#writes.set(tag, changes);
+    this.#casEffects.push({ tag, changes });
   }
 
   /** Sends a linearizable read. */
   read(keys: readonly StoreKey[]): void {
-    this.readEffects.push({ tag: this.begin(keys), keys });
+    this.#readEffects.push({ tag: this.#begin(keys), keys });
   }
 
   /** Takes the answer to a write; null if it only led to a read. */
   casResult(tag: number, outcome: CasOutcome): Settled | null {
-    const changes = this.writes.get(tag);
+    const changes = this.#writes.get(tag);
     if (changes === undefined) return null;
-    const keys = this.finish(tag);
-    this.writes.delete(tag);
+    const keys = this.#finish(tag);
+    this.#writes.delete(tag);
     if (outcome !== 'ok') {
       this.read(keys);
       return null;
     }
-    for (const { entry } of changes) this.entries.set(entry.key, entry);
-    this.readOvertaken(keys);
+    for (const { entry } of changes) this.#entries.set(entry.key, entry);
+    this.#readOvertaken(keys);
     return { keys, ours: true };
   }
 
   /** Takes the answer to a read: the entries that exist, or null when the read failed and is to be tried at `retryAt`. */
   readResult(tag: number, found: readonly StoreEntry[] | null, retryAt: number): Settled | null {
-    if (!this.outstanding.has(tag) || this.writes.has(tag)) return null;
-    const keys = this.finish(tag);
+    if (!this.#outstanding.has(tag) || this.#writes.has(tag)) return null;
+    const keys = this.#finish(tag);
     if (found === null) {
-      for (const key of keys) this.busyKeys.add(key);
-      this.retries.push({ at: retryAt, keys });
+      for (const key of keys) this.#busyKeys.add(key);
+      this.#retries.push({ at: retryAt, keys });
       return null;
     }
     const byKey = new Map(found.map((entry) => [entry.key, entry]));
     for (const key of keys) {
       const entry = byKey.get(key);
-      if (entry === undefined) this.entries.delete(key);
-      else this.entries.set(key, entry);
+      if (entry === undefined) this.#entries.delete(key);
+      else this.#entries.set(key, entry);
     }
-    this.readOvertaken(keys);
+    this.#readOvertaken(keys);
     return { keys, ours: false };
   }
 
@@ -154,12 +154,12 @@ export class StoreView {
    */
   told(entry: StoreEntry): Settled | null {
     const { key, revision } = entry;
-    if (this.busyKeys.has(key)) {
-      this.toldRevisions.set(key, Math.max(revision, this.toldRevisions.get(key) ?? 0));
+    if (this.#busyKeys.has(key)) {
+      this.#toldRevisions.set(key, Math.max(revision, this.#toldRevisions.get(key) ?? 0));
       return null;
     }
     if (revision <= this.revisionOf(key)) return null;
-    this.entries.set(key, entry);
+    this.#entries.set(key, entry);
     return { keys: [key], ours: false };
   }
 
@@ -167,44 +167,44 @@ export class StoreView {
    * Reads keys whose answer is older than news that came before it. Nobody tells them again, and a controller that has
    * nothing to write by what it knows would never meet a conflict.
    */
-  private readOvertaken(keys: readonly StoreKey[]): void {
-    const overtaken = keys.filter((key) => (this.toldRevisions.get(key) ?? 0) > this.revisionOf(key));
+  #readOvertaken(keys: readonly StoreKey[]): void {
+    const overtaken = keys.filter((key) => (this.#toldRevisions.get(key) ?? 0) > this.revisionOf(key));
     if (overtaken.length > 0) this.read(overtaken);
   }
 
   /** Repeats failed reads that are due. */
   tick(now: number): void {
-    const due = this.retries.filter((retry) => retry.at <= now);
-    this.retries = this.retries.filter((retry) => retry.at > now);
+    const due = this.#retries.filter((retry) => retry.at <= now);
+    this.#retries = this.#retries.filter((retry) => retry.at > now);
     for (const { keys } of due) {
-      for (const key of keys) this.busyKeys.delete(key);
+      for (const key of keys) this.#busyKeys.delete(key);
       this.read(keys);
     }
   }
 
   take(): { cas: CasEffect[]; reads: ReadEffect[] } {
-    const taken = { cas: this.casEffects, reads: this.readEffects };
-    this.casEffects = [];
-    this.readEffects = [];
+    const taken = { cas: this.#casEffects, reads: this.#readEffects };
+    this.#casEffects = [];
+    this.#readEffects = [];
     return taken;
   }
 
-  private begin(keys: readonly StoreKey[]): number {
+  #begin(keys: readonly StoreKey[]): number {
     for (const key of keys) {
-      assert(!this.busyKeys.has(key), `one request at a time for ${key}`);
-      this.busyKeys.add(key);
-      this.toldRevisions.delete(key);
+      assert(!this.#busyKeys.has(key), `one request at a time for ${key}`);
+      this.#busyKeys.add(key);
+      this.#toldRevisions.delete(key);
     }
-    const tag = this.nextTag;
-    this.nextTag += 1;
-    this.outstanding.set(tag, keys);
+    const tag = this.#nextTag;
+    this.#nextTag += 1;
+    this.#outstanding.set(tag, keys);
     return tag;
   }
 
-  private finish(tag: number): readonly StoreKey[] {
-    const keys = this.outstanding.get(tag)!;
-    this.outstanding.delete(tag);
-    for (const key of keys) this.busyKeys.delete(key);
+  #finish(tag: number): readonly StoreKey[] {
+    const keys = this.#outstanding.get(tag)!;
+    this.#outstanding.delete(tag);
+    for (const key of keys) this.#busyKeys.delete(key);
     return keys;
   }
 }

@@ -31,37 +31,37 @@ export function isHomeward(code: string): boolean {
 /** The copies of hot keys, by a name of the key. Times are monotonic ms. */
 export class SaltHints {
   /** The one that was confirmed longest ago first. */
-  private readonly hints = new Map<string, Hint>();
+  readonly #hints = new Map<string, Hint>();
 
   get size(): number {
-    return this.hints.size;
+    return this.#hints.size;
   }
 
   /** Takes the word of a key's home: where it has copies; nowhere: it is a key like any other. */
   note(name: string, partitions: readonly number[], now: number): void {
-    this.hints.delete(name);
+    this.#hints.delete(name);
     if (partitions.length === 0) return;
-    this.hints.set(name, { partitions, until: now + SALT_HINT_MS });
-    if (this.hints.size <= SALT_HINTS_MAX) return;
-    const [oldest] = this.hints.keys();
-    this.hints.delete(oldest!);
+    this.#hints.set(name, { partitions, until: now + SALT_HINT_MS });
+    if (this.#hints.size <= SALT_HINTS_MAX) return;
+    const [oldest] = this.#hints.keys();
+    this.#hints.delete(oldest!);
   }
 
   /** Returns the partitions with copies, as far as is known. */
   of(name: string, now: number): readonly number[] {
-    const hint = this.hints.get(name);
+    const hint = this.#hints.get(name);
     if (hint === undefined) return NOWHERE;
     if (now < hint.until) return hint.partitions;
-    this.hints.delete(name);
+    this.#hints.delete(name);
     return NOWHERE;
   }
 
   /** The key has no copy there, after all. */
   strike(name: string, partition: number): void {
-    const hint = this.hints.get(name);
+    const hint = this.#hints.get(name);
     if (hint === undefined) return;
     hint.partitions = hint.partitions.filter((each) => each !== partition);
-    if (hint.partitions.length === 0) this.hints.delete(name);
+    if (hint.partitions.length === 0) this.#hints.delete(name);
   }
 }
 
