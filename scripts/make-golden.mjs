@@ -5,7 +5,7 @@
  *
  *     npm run build && node scripts/make-golden.mjs
  *
- * Run it once for each number of the data format (FORMAT_VERSION in src/node/format.ts), when that has been raised, and commit what it
+ * Run it once for each number of the data format (FORMAT_VERSION in src/node/meta/format.ts), when that has been raised, and commit what it
  * writes; the directories of earlier numbers stay as they are, and it refuses to replace one. It speaks the lowest protocol version of
  * the build. Every file is compressed by itself; locks, LevelDB's messages for people, and the space that the log keeps in reserve, 40 MiB
  * of zeroes that are made again, are left out.

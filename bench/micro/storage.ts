@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import type { Bench } from 'tinybench';
 import { NodeDisk } from '#src/common/disk/node-disk.ts';
 import { encodeValue, storeKey, TABLE_VALUES } from '#src/node/core/layout.ts';
-import { openLevelStore } from '#src/node/level-store.ts';
+import { openLevelStore } from '#src/node/store/level-store.ts';
 import { openWal } from '#src/node/wal/wal.ts';
 import { BATCH, batchOf, keyOf, VALUE } from './samples.ts';
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { formatBytes } from '../common/report/format.ts';
-import { storageFigures } from '../node/storage-figures.ts';
+import { storageFigures } from '../node/store/storage-figures.ts';
 import type { StatusReply } from '../wire/protocol/admin-messages.ts';
 import type { ReplicaReport } from '../wire/protocol/messages.ts';
 import { protocolText, showStatus, storageCells, storageIn } from './status.ts';

@@ -24,21 +24,21 @@ import {
 } from '../wire/protocol/index.ts';
 import { createHttpServer, createServer, type HttpServer, type WireServer } from '../wire/server/index.ts';
 import { NodeCore } from './core/node-core.ts';
-import { DamageDesk } from './damage/damage-desk.ts';
+import { DamageDesk } from './shell/damage-service.ts';
 import { Findings } from './damage/findings.ts';
-import { keepOpen, type Opening, type RunningNode } from './damage/reopening.ts';
-import { NodeDirectory, randomId } from './directory.ts';
-import type { Format } from './format.ts';
-import { coreOptions, type NodeOptions } from './options.ts';
+import { keepOpen, type Opening, type RunningNode } from './shell/reopening.ts';
+import { NodeDirectory, randomId } from './shell/directory.ts';
+import type { Format } from './meta/format.ts';
+import { coreOptions, type NodeOptions } from './shell/options.ts';
 import { ControllerLinks } from './shell/controllers.ts';
 import { drain } from './shell/drain.ts';
-import { Engine, type EngineOutputs } from './shell/engine.ts';
+import { Engine, type EngineOutputs } from './shell/core-runner.ts';
 import { NodeMetrics } from './shell/node-metrics.ts';
 import { PeerLinks } from './shell/peers.ts';
-import { ReplicaWatch } from './shell/replica-watch.ts';
+import { ReplicaWatch } from './shell/replica-sizes.ts';
 import { adminService, hotOf, Sessions, TopologyWatchers } from './shell/services.ts';
-import { TopologyFile } from './shell/topology-file.ts';
-import { type StorageFigures, storageFigures } from './storage-figures.ts';
+import { TopologyFile } from './meta/topology-file.ts';
+import { type StorageFigures, storageFigures } from './store/storage-figures.ts';
 
 export type { RunningNode };
 

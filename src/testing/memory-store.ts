@@ -2,11 +2,11 @@
 import { createRequire } from 'node:module';
 import { toLatin1 } from '../common/bytes.ts';
 import type { Callback } from '../common/disk/disk.ts';
-import type { LevelStoreFigures, NodeStore } from '../node/level-store.ts';
-import { closedError } from '../node/range-removal.ts';
-import { BatchTimes } from '../node/storage-figures.ts';
-import type { Page, PageRange, RowRange, StoreRow, StoreView, StoreWrite } from '../node/store.ts';
-import { assertOutside } from '../node/store.ts';
+import type { LevelStoreFigures, NodeStore } from '../node/store/level-store.ts';
+import { closedError } from '../node/store/range-removal.ts';
+import { BatchTimes } from '../node/store/storage-figures.ts';
+import type { Page, PageRange, RowRange, StoreRow, StoreView, StoreWrite } from '../node/store/contract.ts';
+import { assertOutside } from '../node/store/contract.ts';
 
 // Loaders do not agree on what its default export is.
 const { default: BTree, simpleComparator }: typeof import('sorted-btree') = createRequire(import.meta.url)(

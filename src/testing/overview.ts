@@ -1,7 +1,7 @@
 /** What the router has recorded, held against what is really so: who leads, and what the cluster has yet to come to by itself. */
 import { type NodeRecord, type PartitionRecord, quorumSize, type Topology } from '../common/topology.ts';
 import type { Leadership } from '../node/core/leadership.ts';
-import type { Engine } from '../node/shell/engine.ts';
+import type { Engine } from '../node/shell/core-runner.ts';
 import { type Network, ROUTER } from './network.ts';
 import type { LocalNode } from './node.ts';
 

@@ -8,7 +8,7 @@ import { BATCH_OPERATIONS_MAX, CLIENT_ID_BYTES, MESSAGE_BYTES_TARGET } from '../
 import { type Command, NO_CONDITION } from '../node/core/entry.ts';
 import * as layout from '../node/core/layout.ts';
 import { SUB_ROWS } from '../node/core/sub-rows.ts';
-import { keyAfter, type Page, type PageRange } from '../node/store.ts';
+import { keyAfter, type Page, type PageRange } from '../node/store/contract.ts';
 import type { Led } from './overview.ts';
 
 const PAGE = { rowsMax: BATCH_OPERATIONS_MAX, bytesMax: 4 * MESSAGE_BYTES_TARGET };

@@ -4,7 +4,7 @@
  */
 import { join } from 'node:path';
 import { NodeDisk } from '../../src/common/disk/node-disk.ts';
-import { openLevelStore } from '../../src/node/level-store.ts';
+import { openLevelStore } from '../../src/node/store/level-store.ts';
 
 /** Batches that wait unfinished, so that kills fall into merged writes and memtable switches too. */
 const IN_FLIGHT = 32;

@@ -9,7 +9,7 @@ import type { ShownStatus } from '../../src/cli/status.ts';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { partitionOf } from '../../src/common/hash.ts';
 import { PROTOCOL_MAX } from '../../src/common/limits.ts';
-import { FORMAT_VERSION } from '../../src/node/format.ts';
+import { FORMAT_VERSION } from '../../src/node/meta/format.ts';
 import { runCommand } from '../support/command.ts';
 import { expectGolden, type Golden, goldenDirectories, unpackGolden } from '../support/golden.ts';
 import { Load } from '../support/load.ts';

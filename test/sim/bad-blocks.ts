@@ -6,7 +6,7 @@
  */
 import { DiskError } from '../../src/common/disk/disk.ts';
 import type { KeyRange } from '../../src/node/core/key-range.ts';
-import type { Page, PageRange, StoreRow } from '../../src/node/store.ts';
+import type { Page, PageRange, StoreRow } from '../../src/node/store/contract.ts';
 
 /** Bytes of a store key that name the copy: partition and generation. */
 const COPY_BYTES = 8;

@@ -6,7 +6,7 @@
  */
 import { crc32c } from '../../src/common/crc32c.ts';
 import { type PartitionRecord, quorumSize, type Replica } from '../../src/common/topology.ts';
-import type { RecoveredReplica, WalAppend } from '../../src/node/wal/types.ts';
+import type { RecoveredReplica, WalAppend } from '../../src/node/wal/contract.ts';
 import {
   REVISION_JUMP,
   rebuiltProblem,

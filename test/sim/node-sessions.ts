@@ -3,7 +3,7 @@
  * its request on its way out. It takes no part in what requests mean.
  */
 
-import type { Wal } from '../../src/node/wal/types.ts';
+import type { Wal } from '../../src/node/wal/contract.ts';
 import type { Reply, Request } from '../../src/wire/protocol/messages.ts';
 import type { ClientChecks } from './client-checks.ts';
 import type { World } from './world.ts';

@@ -7,7 +7,7 @@ import type { DiskError } from '../../src/common/disk/disk.ts';
 import type { StoreEffect } from '../../src/node/core/effects.ts';
 import { storeRange } from '../../src/node/core/layout.ts';
 import type { NodeCore } from '../../src/node/core/node-core.ts';
-import type { RecoveredReplica } from '../../src/node/wal/types.ts';
+import type { RecoveredReplica } from '../../src/node/wal/contract.ts';
 import { overlap } from './bad-blocks.ts';
 import type { RowChecks } from './row-checks.ts';
 import type { DirectorySurroundings, SimDirectory } from './sim-directory.ts';

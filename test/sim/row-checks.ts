@@ -16,7 +16,7 @@ import {
   TABLE_META,
   TABLE_VALUES,
 } from '../../src/node/core/layout.ts';
-import type { StoreRow, StoreWrite } from '../../src/node/store.ts';
+import type { StoreRow, StoreWrite } from '../../src/node/store/contract.ts';
 import type { GhostPartition, KeyState } from './ghost.ts';
 import type { SimStore } from './sim-store.ts';
 import type { World } from './world.ts';

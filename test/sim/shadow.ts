@@ -4,7 +4,7 @@
  * INVARIANT: a crash loses a suffix of the records that were not fsynced, and nothing else (DESIGN section 5, 5).
  */
 import { crc32c } from '../../src/common/crc32c.ts';
-import type { RecoveredReplica, ReplicaMeta, WalAppend } from '../../src/node/wal/types.ts';
+import type { RecoveredReplica, ReplicaMeta, WalAppend } from '../../src/node/wal/contract.ts';
 
 /** An entry as a shadow knows it. */
 export interface ShadowEntry {
@@ -46,7 +46,7 @@ export class ShadowLog {
     return copy;
   }
 
-  /** Applies one record as recovery would (src/node/wal/types.ts). `hash` is that of an entry's payload. */
+  /** Applies one record as recovery would (src/node/wal/contract.ts). `hash` is that of an entry's payload. */
   apply(record: WalAppend, hash: number): void {
     if (record.type === 'entry') {
       this.entries.push({ epoch: record.epoch, hash, payload: record.payload });

@@ -4,7 +4,7 @@
  */
 
 import type { Topology } from '../../src/common/topology.ts';
-import { type Format, openFormat } from '../../src/node/format.ts';
+import { type Format, openFormat } from '../../src/node/meta/format.ts';
 import { dumpWal } from '../../src/node/wal/dump.ts';
 import { segmentName } from '../../src/node/wal/segment.ts';
 import { SimDisk } from '../../src/testing/sim-disk.ts';

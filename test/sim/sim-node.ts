@@ -12,7 +12,7 @@ import type { Topology } from '../../src/common/topology.ts';
 import type { NodeCoreOptions } from '../../src/node/core/api.ts';
 import type { Effects } from '../../src/node/core/effects.ts';
 import { NodeCore } from '../../src/node/core/node-core.ts';
-import type { Wal } from '../../src/node/wal/types.ts';
+import type { Wal } from '../../src/node/wal/contract.ts';
 import { type OpenedWal, openWal } from '../../src/node/wal/wal.ts';
 import type { NodeAttachment } from '../../src/router/controller/types.ts';
 import type { Reply, Request } from '../../src/wire/protocol/messages.ts';

@@ -1,6 +1,6 @@
 /** Faults of node disks: flipped bits, bad blocks, a full disk, slow fsyncs and reads, and one that fails and takes its process with it. */
 import { relativeKey } from '../../src/node/core/layout.ts';
-import type { StoreRow } from '../../src/node/store.ts';
+import type { StoreRow } from '../../src/node/store/contract.ts';
 import { overlap, spanOf } from './bad-blocks.ts';
 import type { Injection } from './injection.ts';
 import type { DirectoryCopy } from './sim-directory.ts';

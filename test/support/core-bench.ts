@@ -8,8 +8,8 @@ import type { NodeRecord, PartitionRecord, Replica as ReplicaName } from '../../
 import type { CoreEvent, Effects, StoreEffect } from '../../src/node/core/effects.ts';
 import { NodeCore } from '../../src/node/core/node-core.ts';
 import type { Replica } from '../../src/node/core/replica.ts';
-import type { StoreRow, StoreView } from '../../src/node/store.ts';
-import type { ReplicaMeta, WalEntry } from '../../src/node/wal/types.ts';
+import type { StoreRow, StoreView } from '../../src/node/store/contract.ts';
+import type { ReplicaMeta, WalEntry } from '../../src/node/wal/contract.ts';
 import type { Reply, Request, SealReply } from '../../src/wire/protocol/messages.ts';
 import type { CounterOrderKind, PeerMessage, Scrub } from '../../src/wire/protocol/peer-messages.ts';
 import { spokenAt } from '../../src/wire/protocol/versions.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { AssertionError } from '../../common/errors.ts';
-import type { WalAppend } from '../wal/types.ts';
+import type { WalAppend } from '../wal/contract.ts';
 import { encodeEntry } from './entry.ts';
 import { ReplicaLog } from './log.ts';
 

@@ -4,8 +4,8 @@ import type { Command } from '../core/entry.ts';
 import { keyCommands } from '../core/entry.ts';
 import { needsOf } from '../core/execute.ts';
 import { ALL_KEYS, hexOf, isLost } from '../core/lost-keys.ts';
-import { overlap, type RowRange } from '../store.ts';
-import type { LostKeys } from '../wal/types.ts';
+import { overlap, type RowRange } from '../store/contract.ts';
+import type { LostKeys } from '../wal/contract.ts';
 
 /** See the head of this file. It may name more keys than it was told, never fewer. */
 export class Doubts {

@@ -10,9 +10,9 @@ import { generationOf, storeRange } from '../core/layout.ts';
 import { GENERATIONS_PER_BOOT } from '../core/node-core.ts';
 import { blankMeta } from '../core/replica-set.ts';
 import { sessionLimits } from '../core/sessions.ts';
-import type { NodeStore } from '../level-store.ts';
-import { overlap, type RowRange } from '../store.ts';
-import type { RecoveredReplica, ReplicaMeta, WalAppend } from '../wal/types.ts';
+import type { NodeStore } from '../store/level-store.ts';
+import { overlap, type RowRange } from '../store/contract.ts';
+import type { RecoveredReplica, ReplicaMeta, WalAppend } from '../wal/contract.ts';
 import type { OpenedWal } from '../wal/wal.ts';
 import { hasWholeLog, rebuild, salvage, storedIndex } from './salvage.ts';
 

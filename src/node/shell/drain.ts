@@ -2,7 +2,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { NodeCore } from '../core/node-core.ts';
 import type { ControllerLinks } from './controllers.ts';
-import type { Engine } from './engine.ts';
+import type { Engine } from './core-runner.ts';
 
 const POLL_MS = 20;
 /** Longest wait for commits and answers at the end, also when the grace was used up by waiting for a successor. */

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { BatchTimes, type StorageFigures, storageFigures } from '../storage-figures.ts';
+import { BatchTimes, type StorageFigures, storageFigures } from '../store/storage-figures.ts';
 import { type NodeFigures, NodeMetrics } from './node-metrics.ts';
 
 const FIGURES: NodeFigures = {

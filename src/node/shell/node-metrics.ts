@@ -3,7 +3,7 @@ import { Counter, createRegistry, Gauge, type Registry } from '../../common/metr
 import type { Reply } from '../../wire/protocol/index.ts';
 import type { CoreFigures } from '../core/core-figures.ts';
 import type { CoreEvent } from '../core/effects.ts';
-import { SLOW_BATCH_MS, type StorageFigures } from '../storage-figures.ts';
+import { SLOW_BATCH_MS, type StorageFigures } from '../store/storage-figures.ts';
 
 /** Figures read when somebody asks. */
 export interface NodeFigures extends CoreFigures {

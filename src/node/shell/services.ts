@@ -21,8 +21,8 @@ import {
   type TopologyPush,
   withRepair,
 } from '../../wire/protocol/index.ts';
-import type { Store } from '../store.ts';
-import type { Engine } from './engine.ts';
+import type { Store } from '../store/contract.ts';
+import type { Engine } from './core-runner.ts';
 import { hashPartition } from './partition-hash.ts';
 
 /** Sessions of clients and routers. */

@@ -22,7 +22,7 @@ import {
   tableName,
 } from '../../common/tables/manifest.ts';
 import { checkNamed, type TableParts } from '../../common/tables/table-check.ts';
-import type { RowRange } from '../store.ts';
+import type { RowRange } from './contract.ts';
 import { mendTable, PAGE_BYTES } from './table-mend.ts';
 
 /** Tables that are read side by side: the disk works while the event loop sums up. */

@@ -21,7 +21,7 @@ import {
   tableName,
 } from '../../common/tables/manifest.ts';
 import { checkTable } from '../../common/tables/table-check.ts';
-import type { RowRange } from '../store.ts';
+import type { RowRange } from './contract.ts';
 import type { Inspected } from './inspection.ts';
 import { Table, type TableMemory } from './table.ts';
 import { TableSet } from './table-set.ts';

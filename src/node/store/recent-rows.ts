@@ -8,7 +8,7 @@
 
 import { compareAt, firstNotBefore } from '../../common/tables/block.ts';
 import { hashOfKey } from '../../common/tables/filter.ts';
-import type { StoreWrite } from '../store.ts';
+import type { StoreWrite } from './contract.ts';
 import type { RowVersion, Run, RunRange } from './runs.ts';
 import type { Found } from './table.ts';
 

@@ -4,7 +4,7 @@
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { compareAt } from '../../common/tables/block.ts';
-import type { Page, PageRange, RowRange, StoreRow } from '../store.ts';
+import type { Page, PageRange, RowRange, StoreRow } from './contract.ts';
 
 /** A row as one write has left it; `value` null: deleted. Writes are numbered as LevelDB does, one `sequence` each. */
 export interface RowVersion {

@@ -18,7 +18,7 @@ import {
 } from '../../common/tables/block.ts';
 import type { TableEntry } from '../../common/tables/manifest.ts';
 import { digestOf } from '../../common/tables/table-check.ts';
-import { keyAfter, type RowRange } from '../store.ts';
+import { keyAfter, type RowRange } from './contract.ts';
 
 /** What disks lose, or give back as it was earlier. */
 export const PAGE_BYTES = 4096;

@@ -5,7 +5,7 @@
 
 import { compareTagged, firstNotBefore, TAG_BYTES } from '../../common/tables/block.ts';
 import type { TableList } from '../../common/tables/manifest.ts';
-import type { RowRange } from '../store.ts';
+import type { RowRange } from './contract.ts';
 import type { RowVersion, Run, RunRange } from './runs.ts';
 import type { Found, Table } from './table.ts';
 

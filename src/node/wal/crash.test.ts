@@ -6,7 +6,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Machine, meta, payload, seeded } from '../../../test/support/wal-machine.ts';
-import type { RecoveredReplica, ReplicaMeta, WalAppend } from './types.ts';
+import type { RecoveredReplica, ReplicaMeta, WalAppend } from './contract.ts';
 import type { OpenedWal } from './wal.ts';
 
 /** What one partition should be after a prefix of the appends. */

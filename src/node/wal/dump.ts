@@ -17,7 +17,7 @@ import {
 } from './record.ts';
 import { loadSegment, readDirectory } from './recovery.ts';
 import { scanSegment } from './segment.ts';
-import type { ReplicaMeta } from './types.ts';
+import type { ReplicaMeta } from './contract.ts';
 
 const TYPES: Readonly<Record<number, string>> = {
   [TYPE_ENTRY]: 'entry',

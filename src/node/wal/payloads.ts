@@ -19,7 +19,7 @@ import {
   TYPE_MARK,
   TYPE_META,
 } from './record.ts';
-import type { ReplicaMeta } from './types.ts';
+import type { ReplicaMeta } from './contract.ts';
 
 /** One line of a MARK: `lastEpoch` is the epoch of the entry at `lastIndex`, 0 if unknown. */
 export interface MarkLine {

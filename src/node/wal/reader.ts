@@ -20,7 +20,7 @@ import {
   TYPE_ENTRY,
 } from './record.ts';
 import type { SegmentFiles } from './segment-files.ts';
-import type { WalEntry } from './types.ts';
+import type { WalEntry } from './contract.ts';
 import type { PartitionLog } from './wal-index.ts';
 
 /** Foreign bytes between two entries that are read along rather than skipped. */

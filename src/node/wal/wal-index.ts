@@ -9,7 +9,7 @@
  */
 import { assert } from '../../common/errors.ts';
 import type { MarkLine } from './payloads.ts';
-import type { ReplicaMeta } from './types.ts';
+import type { ReplicaMeta } from './contract.ts';
 
 const CHUNK = 512;
 

@@ -15,7 +15,7 @@ import { entryFrom } from './reader.ts';
 import { segmentSeed } from './record.ts';
 import { type Recovered, recover } from './recovery.ts';
 import { segmentName } from './segment.ts';
-import type { RecoveredReplica, Wal, WalEntry, WalListener } from './types.ts';
+import type { RecoveredReplica, Wal, WalEntry, WalListener } from './contract.ts';
 import { WalWriter, type WriterOptions } from './writer.ts';
 
 /**

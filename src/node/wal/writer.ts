@@ -7,7 +7,7 @@
  */
 import { type Disk, DiskError } from '../../common/disk/disk.ts';
 import { assert } from '../../common/errors.ts';
-import { copyHeld, firstNeeded } from './copies.ts';
+import { copyHeld, firstNeeded } from './rewrites.ts';
 import { Group, SlabPool } from './group.ts';
 import { encodeCopy, encodeMark, encodeMeta } from './payloads.ts';
 import { EntryReader } from './reader.ts';
@@ -25,7 +25,7 @@ import type { Recovered } from './recovery.ts';
 import { SEGMENT_HEADER_BYTES } from './segment.ts';
 import { SegmentFiles, type SegmentSizes } from './segment-files.ts';
 import { SpaceReserve } from './space.ts';
-import type { ReplicaMeta, Wal, WalAppend, WalEntry, WalListener } from './types.ts';
+import type { ReplicaMeta, Wal, WalAppend, WalEntry, WalListener } from './contract.ts';
 import { PartitionLog } from './wal-index.ts';
 
 /** Sizes in bytes, times in ms. */

@@ -1,10 +1,10 @@
 /** What a node may be told at its start, and what of it its core is told: defaults are filled in here. Ids and times are the shell's. */
 import { randomBytes } from 'node:crypto';
-import * as limits from '../common/limits.ts';
-import type { Log, LogLevel } from '../common/log.ts';
-import { createRandom } from '../common/random.ts';
-import type { NodeCoreOptions } from './core/api.ts';
-import type { Format } from './format.ts';
+import * as limits from '../../common/limits.ts';
+import type { Log, LogLevel } from '../../common/log.ts';
+import { createRandom } from '../../common/random.ts';
+import type { NodeCoreOptions } from '../core/api.ts';
+import type { Format } from '../meta/format.ts';
 import type { NodeSurroundings } from './surroundings.ts';
 
 /** How a node is started. Addresses are HOST:PORT; port 0 takes a free one. */

@@ -3,7 +3,7 @@
  * how often writers had to wait for compaction. Plain arithmetic over counters that the WAL, the store and the core keep; it
  * reads no disk. All counters begin with the process.
  */
-import type { LevelFigures } from '../common/disk/leveldb.ts';
+import type { LevelFigures } from '../../common/disk/leveldb.ts';
 
 /** A batch that the store takes longer for than this counts as slow: the usual ones take single ms. */
 export const SLOW_BATCH_MS = 100;

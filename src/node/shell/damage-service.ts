@@ -5,10 +5,10 @@ import { RingkeepError } from '../../common/errors.ts';
 import { TICK_MS } from '../../common/limits.ts';
 import type { CoreEvent } from '../core/effects.ts';
 import { shownLost } from '../core/lost-keys.ts';
-import type { NodeDirectory } from '../directory.ts';
-import type { Engine } from '../shell/engine.ts';
-import type { Findings } from './findings.ts';
-import { FATES, isAlone } from './verdicts.ts';
+import type { NodeDirectory } from './directory.ts';
+import type { Engine } from './core-runner.ts';
+import type { Findings } from '../damage/findings.ts';
+import { FATES, isAlone } from '../damage/verdicts.ts';
 
 /** Longest wait for the WAL when keys are given up. */
 const DURABLE_MS = 5_000;

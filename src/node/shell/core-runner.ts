@@ -10,8 +10,8 @@ import type { Topology } from '../../common/topology.ts';
 import type { PeerMessage, ReplicaReport, Reply, SealReply } from '../../wire/protocol/index.ts';
 import type { CoreEvent, Effects, StoreEffect } from '../core/effects.ts';
 import type { NodeCore } from '../core/node-core.ts';
-import type { Store } from '../store.ts';
-import type { Wal } from '../wal/types.ts';
+import type { Store } from '../store/contract.ts';
+import type { Wal } from '../wal/contract.ts';
 
 /** Where effects go that leave the node. */
 export interface EngineOutputs {

@@ -9,8 +9,8 @@
  * INVARIANT: after a failed write every later one fails too, until the store is opened again.
  * INVARIANT: a read that needs damaged bytes fails with EIO; it never shows another row, an earlier one, or none.
  */
-import type { Callback } from '../common/disk/disk.ts';
-import { assert } from '../common/errors.ts';
+import type { Callback } from '../../common/disk/disk.ts';
+import { assert } from '../../common/errors.ts';
 
 /** One write of a batch: `value` null deletes. */
 export interface StoreWrite {

@@ -5,29 +5,29 @@
 import { randomBytes } from 'node:crypto';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
-import { NO_BYTES } from '../common/bytes.ts';
-import type { Finding } from '../common/damage.ts';
-import type { Disk } from '../common/disk/disk.ts';
+import { NO_BYTES } from '../../common/bytes.ts';
+import type { Finding } from '../../common/damage.ts';
+import type { Disk } from '../../common/disk/disk.ts';
 import {
   copiesOnWrite,
   type DirectoryLock,
   lockDirectory,
   makeDataDirectory,
   NodeDisk,
-} from '../common/disk/node-disk.ts';
-import type { Log } from '../common/log.ts';
-import { orDamage, removeStore, StoreDamage } from '../common/tables/files.ts';
-import type { Topology } from '../common/topology.ts';
-import type { NodeCoreOptions } from './core/api.ts';
-import type { Findings } from './damage/findings.ts';
-import { FATES, isHit, judge, type Verdict } from './damage/verdicts.ts';
-import { type Format, mendFormat, openFormat } from './format.ts';
-import { type NodeStore, openLevelStore } from './level-store.ts';
+} from '../../common/disk/node-disk.ts';
+import type { Log } from '../../common/log.ts';
+import { orDamage, removeStore, StoreDamage } from '../../common/tables/files.ts';
+import type { Topology } from '../../common/topology.ts';
+import type { NodeCoreOptions } from '../core/api.ts';
+import type { Findings } from '../damage/findings.ts';
+import { FATES, isHit, judge, type Verdict } from '../damage/verdicts.ts';
+import { type Format, mendFormat, openFormat } from '../meta/format.ts';
+import { type NodeStore, openLevelStore } from '../store/level-store.ts';
 import type { NodeOptions } from './options.ts';
-import { readTopology, TOPOLOGY_NAME } from './shell/topology-file.ts';
-import type { Mended } from './store/inspection.ts';
-import type { WalListener } from './wal/types.ts';
-import { type OpenedWal, openWal, WAL_DEFAULTS } from './wal/wal.ts';
+import { readTopology, TOPOLOGY_NAME } from '../meta/topology-file.ts';
+import type { Mended } from '../store/inspection.ts';
+import type { WalListener } from '../wal/contract.ts';
+import { type OpenedWal, openWal, WAL_DEFAULTS } from '../wal/wal.ts';
 
 const STORE = 'store';
 const SET_ASIDE = 'store.damaged-';

@@ -8,7 +8,7 @@
  */
 import { copyLength } from './payloads.ts';
 import type { EntryReader } from './reader.ts';
-import type { WalEntry } from './types.ts';
+import type { WalEntry } from './contract.ts';
 import type { PartitionLog } from './wal-index.ts';
 
 /** Entries and bytes that one read asks for. */

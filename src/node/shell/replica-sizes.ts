@@ -7,7 +7,7 @@ import type { ReplicaFigures } from '../../wire/protocol/index.ts';
 import { storeRange } from '../core/layout.ts';
 import type { Leadership } from '../core/leadership.ts';
 import type { Replica } from '../core/replica.ts';
-import type { LevelStore } from '../level-store.ts';
+import type { LevelStore } from '../store/level-store.ts';
 
 interface Seen {
   readonly bytes: number;

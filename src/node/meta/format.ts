@@ -13,11 +13,11 @@
  * old copy, and then has never been used before.
  * Does not lock the directory: take `lockDirectory` before.
  */
-import { crc32c } from '../common/crc32c.ts';
-import { LOG_END_LOST } from '../common/damage.ts';
-import { type Disk, DiskError } from '../common/disk/disk.ts';
-import { LOCK_NAME } from '../common/disk/node-disk.ts';
-import { assert, RingkeepError } from '../common/errors.ts';
+import { crc32c } from '../../common/crc32c.ts';
+import { LOG_END_LOST } from '../../common/damage.ts';
+import { type Disk, DiskError } from '../../common/disk/disk.ts';
+import { LOCK_NAME } from '../../common/disk/node-disk.ts';
+import { assert, RingkeepError } from '../../common/errors.ts';
 
 /** Version of the data directory's layout that this build writes and reads. */
 export const FORMAT_VERSION = 1;

@@ -11,8 +11,8 @@
  * INVARIANT: after the first failed write no later one is tried, so that no gap can arise. Reads go on.
  */
 import { performance } from 'node:perf_hooks';
-import type { Callback } from '../common/disk/disk.ts';
-import { DiskError } from '../common/disk/disk.ts';
+import type { Callback } from '../../common/disk/disk.ts';
+import { DiskError } from '../../common/disk/disk.ts';
 import {
   isCorruption,
   type LevelDatabase,
@@ -20,15 +20,15 @@ import {
   openLevel,
   readFigures,
   toDiskError,
-} from '../common/disk/leveldb.ts';
-import { assert } from '../common/errors.ts';
-import { StoreDamage, StoreFiles } from '../common/tables/files.ts';
-import { manifestName } from '../common/tables/manifest.ts';
+} from '../../common/disk/leveldb.ts';
+import { assert } from '../../common/errors.ts';
+import { StoreDamage, StoreFiles } from '../../common/tables/files.ts';
+import { manifestName } from '../../common/tables/manifest.ts';
 import { closedError, RangeRemoval } from './range-removal.ts';
 import { type BatchFigures, BatchTimes } from './storage-figures.ts';
-import { type Inspected, inspect } from './store/inspection.ts';
-import { LEVEL_STORE_DEFAULTS, type LevelStoreOptions } from './store/options.ts';
-import { StoreReader } from './store/reader.ts';
+import { type Inspected, inspect } from './inspection.ts';
+import { LEVEL_STORE_DEFAULTS, type LevelStoreOptions } from './options.ts';
+import { StoreReader } from './reader.ts';
 import {
   assertOutside,
   type Page,
@@ -37,7 +37,7 @@ import {
   type Store,
   type StoreView,
   type StoreWrite,
-} from './store.ts';
+} from './contract.ts';
 
 /** How loaded the store is, for shedding load before LevelDB stalls every writer, and what its batches took. */
 export interface LevelStoreFigures extends LevelFigures, BatchFigures {

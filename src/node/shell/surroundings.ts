@@ -1,8 +1,8 @@
 /** What a node inside a test is given in the place of its machine: time, chance, network, disk. A node in production has none of it. */
-import type { Disk } from '../common/disk/disk.ts';
-import type { Services } from '../wire/protocol/index.ts';
-import type { NodeStore } from './level-store.ts';
-import type { Engine } from './shell/engine.ts';
+import type { Disk } from '../../common/disk/disk.ts';
+import type { Services } from '../../wire/protocol/index.ts';
+import type { NodeStore } from '../store/level-store.ts';
+import type { Engine } from './core-runner.ts';
 
 /** Storage that is no directory. */
 export interface NodeMemory {
