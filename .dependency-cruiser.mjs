@@ -16,6 +16,15 @@ const DIRECTIONS = {
     cli: ['client', 'router', 'node', 'wire', 'common'],
   },
 
+  'src/node': {
+    wal: [],
+    store: [],
+    meta: ['wal'],
+    core: ['wal', 'store'],
+    damage: ['core', 'wal', 'store'],
+    shell: ['damage', 'core', 'meta', 'wal', 'store'],
+  },
+
   'src/wire': {
     protocol: [],
     codecs: ['protocol'],

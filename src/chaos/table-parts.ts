@@ -9,7 +9,7 @@ import {
   TRAILER_BYTES,
   unpack,
   Varints,
-} from '../common/tables/block.ts';
+} from '../common/tables/index.ts';
 
 /** `tags` tell versions and deletions; `lengths` are those of entries, and what Snappy needs to unpack a block. */
 export const TABLE_PARTS = [

@@ -5,9 +5,10 @@
  */
 import type { Command } from 'commander';
 import { RingkeepError } from '../common/errors.ts';
+import { SLOW_BATCH_MS } from '../common/limits.ts';
 import { formatBytes } from '../common/report/format.ts';
 import type { NodeRecord, PartitionRecord, Topology } from '../common/topology.ts';
-import { SLOW_BATCH_MS, type StorageFigures } from '../node/store/storage-figures.ts';
+import type { StorageFigures } from '../node/store/index.ts';
 import type { RouterFigures } from '../router/index.ts';
 import type { ReplicaReport, StatusReply } from '../wire/protocol/index.ts';
 import { type ShownAcks, showAcks } from './ack.ts';

@@ -4,7 +4,7 @@ import { basename, dirname, join, resolve } from 'node:path';
 import type { Command } from 'commander';
 import { NodeDisk } from '../common/disk/node-disk.ts';
 import { RingkeepError } from '../common/errors.ts';
-import { type DumpLine, dumpWal } from '../node/wal/dump.ts';
+import { type DumpLine, dumpWal } from '../node/wal/index.ts';
 import { count, withJson } from './common-options.ts';
 import { answerByStatus, EXIT, print } from './output.ts';
 

@@ -7,9 +7,9 @@ import { isUint8Array } from 'node:util/types';
 import { pack } from 'msgpackr';
 import { asBuffer } from '../common/bytes.ts';
 import { RingkeepError } from '../common/errors.ts';
+import { xxh64 } from '../common/hash.ts';
 import { isCount } from '../common/json-shape.ts';
 import { PARTITIONS_MAX } from '../common/limits.ts';
-import { xxh64 } from '../common/xxh64.ts';
 import { CODEC_TAGS, decodeValue } from './codec.ts';
 import type { Range } from './range.ts';
 

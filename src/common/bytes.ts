@@ -1,6 +1,6 @@
 /**
- * Fixed-width integers in byte buffers, little endian. 64-bit fields hold safe integers only (below 2^53), written as
- * two 32-bit halves: indexes, epochs, times and lsns all are.
+ * Byte strings: their order, equality and hash, and integers in them. These are little endian, and 64-bit fields hold safe
+ * integers only (below 2^53), written as two 32-bit halves: indexes, epochs, times and lsns all are.
  */
 import { assert } from './errors.ts';
 
@@ -35,4 +35,33 @@ export function toLatin1(bytes: Uint8Array): string {
 /** Compares two byte strings for equality. */
 export function bytesEqual(a: Uint8Array, b: Uint8Array): boolean {
   return a.byteLength === b.byteLength && asBuffer(a).equals(b);
+}
+
+/** Orders `length` bytes at `at` against a key. Keys are short: a call of `Buffer.compare` takes longer than this loop. */
+export function compareAt(bytes: Uint8Array, at: number, length: number, key: Uint8Array): number {
+  const common = Math.min(length, key.length);
+  for (let i = 0; i < common; i++) {
+    const difference = bytes[at + i]! - key[i]!;
+    if (difference !== 0) return difference;
+  }
+  return length - key.length;
+}
+
+const HASH_SEED = 0xbc9f1d34;
+const HASH_FACTOR = 0xc6a4a793;
+
+/** Returns LevelDB's hash of a row key, which its filters are made with, as a signed 32-bit integer. */
+export function hashOfKey(key: Uint8Array): number {
+  const { length } = key;
+  let hash = HASH_SEED ^ Math.imul(length, HASH_FACTOR);
+  let at = 0;
+  for (; at + 4 <= length; at += 4) {
+    const word = key[at]! | (key[at + 1]! << 8) | (key[at + 2]! << 16) | (key[at + 3]! << 24);
+    hash = Math.imul((hash + word) | 0, HASH_FACTOR);
+    hash ^= hash >>> 16;
+  }
+  if (at === length) return hash;
+  for (let shift = 0; at < length; at++, shift += 8) hash = (hash + (key[at]! << shift)) | 0;
+  hash = Math.imul(hash, HASH_FACTOR);
+  return hash ^ (hash >>> 24);
 }

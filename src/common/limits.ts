@@ -205,8 +205,8 @@ export const WAL_SEGMENT_BYTES = 32 * 1024 * 1024;
  * between two. One partition's alone may be more, since they are copied at once or not: what a leader takes
  * on unapplied, and some.
  */
-export const WAL_COPY_BYTES = 8 * 1024 * 1024;
-export const WAL_COPY_RUN_BYTES = 40 * 1024 * 1024;
+export const WAL_REWRITE_BYTES = 8 * 1024 * 1024;
+export const WAL_REWRITE_RUN_BYTES = 40 * 1024 * 1024;
 /** How far the file of a WAL segment grows at once; a group with it is written without another thread. */
 export const WAL_AHEAD_BYTES = 128 * 1024;
 /** WAL growth between two checkpoints (store sync, deduplication checkpoint, truncateHead). */
@@ -286,3 +286,6 @@ export const MESSAGE_ITEMS_MAX = 16_384;
 export const COPY_RESERVES = 2;
 /** Free disk space below which a node refuses writes, so that neither WAL nor store meets a full disk unprepared. */
 export const DISK_RESERVE_BYTES = 192 * 1024 * 1024;
+
+/** A batch that the store takes longer for than this counts as slow: the usual ones take single ms. */
+export const SLOW_BATCH_MS = 100;

@@ -3,7 +3,7 @@
  * start with `ringkeep_`, in base units (`_seconds`, `_bytes`, `_total`).
  * INVARIANT: the number of series is bounded: a label takes values from a fixed set, or goes through `boundedLabel`.
  */
-import { collectDefaultMetrics, Registry } from 'prom-client';
+import { Counter, collectDefaultMetrics, Gauge, Registry } from 'prom-client';
 import { assert } from './errors.ts';
 
 export type { Registry } from 'prom-client';
@@ -45,4 +45,32 @@ export function boundedLabel(max: number): (value: string) => string {
     seen.add(value);
     return value;
   };
+}
+
+/** A number, or one for each series behind the values of its labels. */
+type Reading = number | Iterable<readonly (string | number)[]>;
+
+/** Registers a metric that is kept elsewhere and read at each scrape: a counter if its name ends in `_total`, else a gauge. */
+export function expose(
+  registry: Registry,
+  name: string,
+  help: string,
+  read: () => Reading,
+  labelNames: string[] = [],
+): void {
+  const metric: Counter | Gauge = new (name.endsWith('_total') ? Counter : Gauge)({
+    name,
+    help,
+    labelNames,
+    registers: [registry],
+    collect() {
+      const reading = read();
+      metric.reset();
+      for (const row of typeof reading === 'number' ? [[reading]] : reading) {
+        const labels = Object.fromEntries(labelNames.map((label, at) => [label, row[at]]));
+        if (metric instanceof Gauge) metric.set(labels, Number(row.at(-1)));
+        else metric.inc(labels, Number(row.at(-1)));
+      }
+    },
+  });
 }

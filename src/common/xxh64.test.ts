@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
+import { xxh64 } from './hash.ts';
 import { KEY_BYTES_MAX } from './limits.ts';
 import { hashBytes } from './native-hash.ts';
-import { xxh64 } from './xxh64.ts';
 
 it('gives what the native library gives, at every length and offset', () => {
   const keys = fc.uint8Array({ minLength: KEY_BYTES_MAX, maxLength: KEY_BYTES_MAX });

@@ -4,14 +4,13 @@
  * INVARIANT: nothing is answered before the WAL's tail has been made durable again (`openWal` does that first).
  */
 import { DiskError } from '../common/disk/disk.ts';
-import { FailStop, type RingkeepError } from '../common/errors.ts';
+import type { RingkeepError } from '../common/errors.ts';
 import * as limits from '../common/limits.ts';
 import { createLog, type Log } from '../common/log.ts';
-import type { StoreDamage } from '../common/tables/files.ts';
+import type { StoreDamage } from '../common/tables/index.ts';
 import type { Topology } from '../common/topology.ts';
-import { advertisedLoopback, checkOwnAddresses, grpcConnector } from '../wire/dial/index.ts';
+import { advertisedLoopback, checkOwnAddresses } from '../wire/dial/index.ts';
 import {
-  type Connector,
   type ControllerMessage,
   type Heartbeat,
   type Hello,
@@ -24,21 +23,30 @@ import {
 } from '../wire/protocol/index.ts';
 import { createHttpServer, createServer, type HttpServer, type WireServer } from '../wire/server/index.ts';
 import { NodeCore } from './core/node-core.ts';
-import { DamageDesk } from './shell/damage-service.ts';
-import { Findings } from './damage/findings.ts';
-import { keepOpen, type Opening, type RunningNode } from './shell/reopening.ts';
-import { NodeDirectory, randomId } from './shell/directory.ts';
-import type { Format } from './meta/format.ts';
-import { coreOptions, type NodeOptions } from './shell/options.ts';
-import { ControllerLinks } from './shell/controllers.ts';
-import { drain } from './shell/drain.ts';
-import { Engine, type EngineOutputs } from './shell/core-runner.ts';
-import { NodeMetrics } from './shell/node-metrics.ts';
-import { PeerLinks } from './shell/peers.ts';
-import { ReplicaWatch } from './shell/replica-sizes.ts';
-import { adminService, hotOf, Sessions, TopologyWatchers } from './shell/services.ts';
-import { TopologyFile } from './meta/topology-file.ts';
-import { type StorageFigures, storageFigures } from './store/storage-figures.ts';
+import { Findings } from './damage/index.ts';
+import { type Format, TopologyFile } from './meta/index.ts';
+import {
+  adminService,
+  ControllerLinks,
+  CoreRunner,
+  coreOptions,
+  DamageService,
+  drain,
+  hotOf,
+  keepOpen,
+  NodeDirectory,
+  NodeMetrics,
+  type NodeOptions,
+  type Opening,
+  PeerLinks,
+  ReplicaStats,
+  RequestStreams,
+  type RunnerOutputs,
+  type RunningNode,
+  randomId,
+  TopologyWatchers,
+} from './shell/index.ts';
+import { type StorageFigures, storageFigures } from './store/index.ts';
 
 export type { RunningNode };
 
@@ -49,24 +57,21 @@ const FIGURES_MS = 5_000;
 class NodeShell {
   readonly options: NodeOptions;
   readonly log: Log;
-  readonly #connector: Connector = grpcConnector;
   readonly #findings: Findings;
   readonly #directory: NodeDirectory;
-  #desk!: DamageDesk;
-  #watch!: ReplicaWatch;
-  #engine!: Engine;
+  #damage!: DamageService;
+  #stats!: ReplicaStats;
+  #runner!: CoreRunner;
   #server!: WireServer;
   #http: HttpServer | null = null;
   #peers!: PeerLinks;
   #controllers: ControllerLinks | null = null;
-  #sessions!: Sessions;
+  #streams!: RequestStreams;
   #watchers!: TopologyWatchers;
   /** Null where nobody can ask for them. */
   #metrics: NodeMetrics | null = null;
   #topologyFile!: TopologyFile;
   readonly #timers: NodeJS.Timeout[] = [];
-  #walFull = false;
-  #spaceLow = false;
   #draining = false;
   #stopping: Promise<void> | null = null;
   #fail!: (error: Error) => void;
@@ -90,7 +95,7 @@ class NodeShell {
 
   async start(hopeless: StoreDamage | null): Promise<Opening> {
     await this.#directory.open(hopeless, (damage) => this.#metDamage(damage));
-    this.#makeEngine();
+    this.#makeRunner();
     await this.#recover();
     await this.#listen().catch(async (error: unknown) => {
       await this.#kill();
@@ -99,14 +104,14 @@ class NodeShell {
     for (const address of advertisedLoopback(this.options))
       this.log.warn('loopback_advertised', { address, listen: this.options.listen });
     this.#connect();
-    this.options.surroundings?.opened({ engine: this.#engine, checkSpace: () => this.#checkSpace() });
+    this.options.surroundings?.opened({ runner: this.#runner, checkSpace: () => this.#checkSpace() });
     this.log.info('node_started', {
       address: this.#address,
       http: this.#http?.address,
       boot: this.#format.boot,
       incarnation: this.#format.incarnation,
       protocol: this.#protocolMax,
-      replicas: this.#engine.core.replicas.byPartition.size,
+      replicas: this.#runner.core.replicas.byPartition.size,
       tables: this.#directory.store.checked.tables,
       table_check_ms: Math.round(this.#directory.store.checked.ms),
       pid: process.pid,
@@ -149,35 +154,41 @@ class NodeShell {
 
   // ---------------------------------------------------------------- start
 
-  #makeEngine(): void {
+  #makeRunner(): void {
     const { options } = this;
     const format = this.#format;
     const core = new NodeCore(coreOptions(options, format));
-    const outputs: EngineOutputs = {
-      sendPeers: (node, messages) => this.#peers.send(node, messages),
+    const outputs: RunnerOutputs = {
       sendController: (part) => this.#controllers?.send(part),
-      reply: (connection, replies) => this.#sessions.reply(connection, replies),
       topologyChanged: (change) => this.#topologyChanged(change),
       event: (event) => {
         const { level, event: name, ...fields } = event;
         this.log[level](name, fields as Record<string, string | number>);
         this.#metrics?.event(event);
-        if (name === 'replica_damaged' && this.#desk.noteDamaged(event))
+        if (name === 'replica_damaged' && this.#damage.noteDamaged(event))
           this.#metDamage(new Error(String(event.reason)));
       },
       failed: (error) => this.#failStop(error),
     };
-    this.#engine = new Engine(core, this.#directory.store, outputs, options.surroundings?.wall);
-    this.#desk = new DamageDesk(this.#engine, this.#directory, this.#findings);
+    this.#runner = new CoreRunner(core, this.#directory.store, outputs, options.surroundings?.wall);
+    this.#damage = new DamageService(this.#runner, this.#directory, this.#findings);
+    this.#streams = new RequestStreams(this.#runner);
+    this.#peers = new PeerLinks({
+      nodeId: options.id,
+      overrides: options.peers ?? new Map(),
+      hello: (expectedNode) => this.#hello(expectedNode),
+      runner: this.#runner,
+      log: this.log,
+    });
     if (options.httpListen !== undefined) {
       this.#metrics = new NodeMetrics(
         options.id,
         () => this.#figures(),
         () => this.#storage(),
+        this.#streams.replies,
       );
-      this.#findings.register(this.#metrics.registry, () => this.#desk.report());
+      this.#findings.register(this.#metrics.registry, () => this.#damage.report());
     }
-    this.#sessions = new Sessions(this.#engine, (replies) => this.#metrics?.replied(replies));
     this.#watchers = new TopologyWatchers(() => core.topology());
     this.#topologyFile = new TopologyFile(this.#directory.disk, (error) =>
       this.log.warn('topology_not_saved', { error }),
@@ -201,51 +212,33 @@ class NodeShell {
 
   #fallSilent(): void {
     this.#isSilent = true;
-    this.#engine.stop();
+    this.#runner.stop();
     for (const timer of this.#timers) clearInterval(timer);
     this.#controllers?.stop();
-    this.#peers?.stop();
+    this.#peers.stop();
   }
 
   async #recover(): Promise<void> {
-    await this.#directory.recover(this.#engine.core.options, {
-      durable: (lsn) => this.#engine.run((core) => core.durable(lsn)),
-      full: (full) => {
-        this.#walFull = full;
-        this.#tellDiskFull();
-      },
-      failed: (error) => this.#engine.fail(new FailStop('the WAL cannot be made durable', error)),
-    });
+    const runner = this.#runner;
+    await this.#directory.recover(runner.core.options, { listener: runner, schedule: runner.schedule });
     const { opened, store, topology } = this.#directory;
     const { wal, replicas, entries, lastLsn } = opened;
-    this.#engine.attachWal(wal);
-    this.#engine.run((core) => core.restore({ replicas, entries, store, lastLsn, topology }));
+    runner.attach({ wal, peers: this.#peers, streams: this.#streams });
+    runner.run((core) => core.restore({ replicas, entries, store, lastLsn, topology }));
   }
 
   async #listen(): Promise<void> {
     const { options } = this;
-    this.#peers = new PeerLinks({
-      nodeId: options.id,
-      connector: this.#connector,
-      overrides: options.peers ?? new Map(),
-      hello: (expectedNode) => this.#hello(expectedNode),
-      events: {
-        connected: (node) => this.#engine.run((core) => core.peerConnected(node)),
-        speaks: (node, protocol) => this.#engine.run((core) => core.peerSpeaks(node, protocol)),
-        messages: (node, messages) => this.#engine.run((core) => core.peerMessages(node, messages)),
-      },
-      log: this.log,
-    });
     const services = {
-      keyValue: this.#sessions.service,
+      keyValue: this.#streams.service,
       topology: this.#watchers.service,
       replication: this.#peers.service,
       admin: adminService(
-        this.#engine,
+        this.#runner,
         this.#directory.store,
         () => this.#status(),
-        () => ({ ...this.#figures(), storage: this.#storage(), damage: this.#desk.report() }),
-        (partitions) => this.#desk.giveUp(partitions),
+        () => ({ ...this.#figures(), storage: this.#storage(), damage: this.#damage.report() }),
+        (partitions) => this.#damage.giveUp(partitions),
       ),
     };
     this.#server = await createServer({
@@ -261,49 +254,44 @@ class NodeShell {
       insecure: options.insecure ?? false,
       registry: this.#metrics.registry,
       health: () => ({ healthy: !this.#draining, ...this.#figures() }),
-      pages: { '/hot': async () => hotJson(hotFigures(hotOf(this.#engine, 0))) },
+      pages: { '/hot': async () => hotJson(hotFigures(hotOf(this.#runner, 0))) },
     });
   }
 
   #connect(): void {
-    const topology = this.#engine.core.topology();
+    const topology = this.#runner.core.topology();
     if (topology !== null) this.#peers.follow(topology.nodes);
-    this.#watch = new ReplicaWatch(
+    this.#stats = new ReplicaStats(
       this.#directory.store,
-      () => this.#engine.core.replicas.byPartition.values(),
+      () => this.#runner.core.replicas.byPartition.values(),
       (replica, bytes) => {
         replica.rowsBytes = bytes;
       },
     );
-    this.#controllers = new ControllerLinks({
-      routers: this.options.routers,
-      connector: this.#connector,
+    this.#controllers = new ControllerLinks(this.options.routers, this.log, {
       hello: () => this.#hello(''),
-      log: this.log,
-      events: {
-        opening: () => ({
-          register: {
-            address: this.#address,
-            clientAddress: this.#clientAddress,
-            zone: this.options.zone ?? '',
-            pid: process.pid,
-            admittedBoot: this.#format.admittedBoot,
-            runs: this.#format.runs,
-            durableLsn: this.#format.toldLogEnd(this.#directory.opened.wal.durableLsn()),
-            joins: this.options.joins ?? false,
-          },
-          reports: this.#engine.core.openingReports(),
-          topology: this.#engine.core.topology(),
-        }),
-        heartbeat: (sequence) => this.#heartbeat(sequence),
-        welcomed: (welcome) => this.#welcomed(welcome),
-        message: (message) => this.#controllerMessage(message),
-        refused: (error) => this.#refused(error),
-      },
+      opening: () => ({
+        register: {
+          address: this.#address,
+          clientAddress: this.#clientAddress,
+          zone: this.options.zone ?? '',
+          pid: process.pid,
+          admittedBoot: this.#format.admittedBoot,
+          runs: this.#format.runs,
+          durableLsn: this.#format.toldLogEnd(this.#directory.opened.wal.durableLsn()),
+          joins: this.options.joins ?? false,
+        },
+        reports: this.#runner.core.openingReports(),
+        topology: this.#runner.core.topology(),
+      }),
+      heartbeat: (sequence) => this.#heartbeat(sequence),
+      welcomed: (welcome) => this.#welcomed(welcome),
+      message: (message) => this.#controllerMessage(message),
+      refused: (error) => this.#refused(error),
     });
-    this.#every(limits.TICK_MS, () => this.#engine.tick());
+    this.#every(limits.TICK_MS, () => this.#runner.tick());
     this.#every(SPACE_CHECK_MS, () => this.#checkSpace());
-    this.#every(FIGURES_MS, () => void this.#watch.look());
+    this.#every(FIGURES_MS, () => void this.#stats.look());
   }
 
   #every(periodMs: number, run: () => void): void {
@@ -324,7 +312,7 @@ class NodeShell {
       role: 'node',
       nodeId: this.options.id,
       boot: this.#format.boot,
-      partitions: this.#engine.core.topology()?.partitions ?? 0,
+      partitions: this.#runner.core.topology()?.partitions ?? 0,
       keyBytesMax: limits.KEY_BYTES_MAX,
       valueBytesMax: this.options.valueBytesMax ?? limits.VALUE_BYTES_MAX,
       protocolMax: this.#protocolMax,
@@ -334,24 +322,24 @@ class NodeShell {
   #heartbeat(sequence: number): Heartbeat {
     const { diskBytes, diskFull, draining } = this.#status();
     const durableLsn = this.#format.toldLogEnd(this.#directory.opened.wal.durableLsn());
-    const { full } = this.#engine.core.room;
-    const figures = this.#watch.news();
+    const { full } = this.#runner.core.room;
+    const figures = this.#stats.news();
     return { sequence, draining, diskBytes, diskFull: diskFull || full, durableLsn, figures };
   }
 
   #status(): NodeStatus {
     const diskBytes = this.#directory.opened.wal.bytes() + this.#directory.store.stats().tableBytes;
-    return { id: this.options.id, diskBytes, diskFull: this.#engine.core.diskFull, draining: this.#draining };
+    return { id: this.options.id, diskBytes, diskFull: this.#runner.core.diskFull, draining: this.#draining };
   }
 
   #figures() {
-    const { core } = this.#engine;
+    const { core } = this.#runner;
     return {
       ...core.figures(),
       protocol: this.#protocolMax,
       walBytes: this.#directory.opened.wal.bytes(),
       clearing: this.#directory.store.clearing,
-      sessions: this.#sessions.count,
+      sessions: this.#streams.count,
       peers: this.#peers.connected,
       controllerAttached: this.#controllers?.attached ?? false,
     };
@@ -359,7 +347,7 @@ class NodeShell {
 
   #storage(): StorageFigures {
     return storageFigures(
-      this.#engine.core.clientBytes,
+      this.#runner.core.clientBytes,
       this.#directory.opened.wal.writtenBytes(),
       this.#directory.store.stats(),
     );
@@ -375,7 +363,7 @@ class NodeShell {
     try {
       this.#format.admit();
     } catch (error) {
-      if (!(error instanceof DiskError) || error.code !== 'ENOSPC') return this.#engine.fail(error);
+      if (!(error instanceof DiskError) || error.code !== 'ENOSPC') return this.#runner.fail(error);
       this.log.warn('admission_not_noted', { error });
     }
   }
@@ -391,7 +379,7 @@ class NodeShell {
    */
   #rolledBack(error: RingkeepError): void {
     try {
-      if (this.#desk.hasNobodyToAsk() && !this.#format.isLogEndLost) {
+      if (this.#damage.hasNobodyToAsk() && !this.#format.isLogEndLost) {
         // Unless it is only the end of the log that is gone: if it is refused again, it is not.
         this.#format.loseLogEnd();
         return this.#metDamage(error);
@@ -399,9 +387,9 @@ class NodeShell {
       this.#format.renew(randomId());
     } catch (cause) {
       // It will be found out again at the next start.
-      return this.#engine.fail(cause);
+      return this.#runner.fail(cause);
     }
-    this.#engine.fail(error);
+    this.#runner.fail(error);
   }
 
   #controllerMessage(message: ControllerMessage): void {
@@ -414,8 +402,8 @@ class NodeShell {
         return;
       }
     }
-    if (topology !== null && this.#engine.core.isAdmittedBy(topology)) this.#noteAdmission();
-    this.#engine.run((core) => {
+    if (topology !== null && this.#runner.core.isAdmittedBy(topology)) this.#noteAdmission();
+    this.#runner.run((core) => {
       if (topology !== null) core.topologyPushed(topology);
       for (const seal of message.seals) core.seal(seal);
       for (const prepare of message.prepares) core.prepare(prepare);
@@ -425,26 +413,20 @@ class NodeShell {
   #topologyChanged(change: Topology): void {
     this.#peers.follow(change.nodes);
     this.#watchers.push(change);
-    const full = this.#engine.core.topology();
+    const full = this.#runner.core.topology();
     if (full !== null) this.#topologyFile.save(full);
   }
 
   #checkSpace(): void {
     const reserve = this.options.diskReserveBytes ?? limits.DISK_RESERVE_BYTES;
     const free = this.options.surroundings?.isDiskFull() ? 0 : this.#directory.disk.freeBytesSync();
-    this.#spaceLow = free < reserve;
-    this.#tellDiskFull();
-    if (this.#controllers?.attached === true) this.#desk.makeRoom();
+    this.#runner.spaceLow(free < reserve);
+    if (this.#controllers?.attached === true) this.#damage.makeRoom();
     const { wal } = this.#directory.opened;
-    this.#engine.run((core) => {
+    this.#runner.run((core) => {
       core.diskSpace(free);
       core.walSize(wal.bytes(), wal.writtenBytes(), (partition) => wal.firstIndex(partition));
     });
-  }
-
-  #tellDiskFull(): void {
-    const full = this.#walFull || this.#spaceLow;
-    this.#engine.run((core) => core.diskFullChanged(full));
   }
 
   // ---------------------------------------------------------------- stop
@@ -453,8 +435,8 @@ class NodeShell {
     const until = Date.now() + graceMs;
     if (!this.#isSilent) {
       this.#draining = true;
-      this.log.info('node_stopping', { leaders: this.#engine.core.leaderCount() });
-      await drain(this.#engine, this.#controllers!, until);
+      this.log.info('node_stopping', { leaders: this.#runner.core.leaderCount() });
+      await drain(this.#runner, this.#controllers!, until);
     }
     this.#server.setServing(false);
     await this.#server.stop(Math.max(0, Math.min(500, until - Date.now())));
@@ -471,6 +453,7 @@ class NodeShell {
     this.#topologyFile.close();
     await this.#http?.stop();
     await this.#directory.close();
+    this.#runner.clearTimers();
     this.log.info('node_stopped');
   }
 }

@@ -18,8 +18,7 @@ import { isCorruption, type LevelDatabase, openLevel, toDiskError } from '../com
 import { openDirectory } from '../common/disk/node-disk.ts';
 import { assert, type ErrorCode, RingkeepError } from '../common/errors.ts';
 import { hashBytes } from '../common/native-hash.ts';
-import { StoreDamage } from '../common/tables/files.ts';
-import { checkDatabase } from '../common/tables/table-check.ts';
+import { checkDatabase, StoreDamage } from '../common/tables/index.ts';
 import type { StoreChange, StoreEntry, StoreKey } from './controller/types.ts';
 import {
   type CasAnswer,

@@ -2,11 +2,19 @@
 import { createRequire } from 'node:module';
 import { toLatin1 } from '../common/bytes.ts';
 import type { Callback } from '../common/disk/disk.ts';
-import type { LevelStoreFigures, NodeStore } from '../node/store/level-store.ts';
-import { closedError } from '../node/store/range-removal.ts';
-import { BatchTimes } from '../node/store/storage-figures.ts';
-import type { Page, PageRange, RowRange, StoreRow, StoreView, StoreWrite } from '../node/store/contract.ts';
-import { assertOutside } from '../node/store/contract.ts';
+import {
+  assertOutside,
+  BatchTimes,
+  closedError,
+  type LevelStoreFigures,
+  type NodeStore,
+  type Page,
+  type PageRange,
+  type RowRange,
+  type StoreRow,
+  type StoreView,
+  type StoreWrite,
+} from '../node/store/index.ts';
 
 // Loaders do not agree on what its default export is.
 const { default: BTree, simpleComparator }: typeof import('sorted-btree') = createRequire(import.meta.url)(
@@ -52,7 +60,7 @@ export class MemoryStore implements NodeStore {
   }
 
   write(batch: readonly StoreWrite[], done: Callback): void {
-    assertOutside(batch, this.#clearing);
+    for (const range of this.#clearing) assertOutside(batch, range);
     this.#answer(done, () => {
       let bytes = 0;
       for (const write of batch) {

@@ -4,7 +4,7 @@ import { RingkeepError } from '../common/errors.ts';
 import type { Log } from '../common/log.ts';
 import { createRandom, type Random } from '../common/random.ts';
 import { type RunningNode, startNode } from '../node/node.ts';
-import type { NodeInside, NodeMemory, NodeSurroundings } from '../node/shell/surroundings.ts';
+import type { NodeInside, NodeMemory, NodeSurroundings } from '../node/shell/index.ts';
 import type { Services } from '../wire/protocol/index.ts';
 import type { TestNode } from './api.ts';
 import { MemoryStore } from './memory-store.ts';
@@ -81,8 +81,8 @@ export class LocalNode implements TestNode {
   }
 
   /** While it runs. */
-  get engine(): NodeInside['engine'] | undefined {
-    return this.#inside?.engine;
+  get runner(): NodeInside['runner'] | undefined {
+    return this.#inside?.runner;
   }
 
   kill(): Promise<void> {

@@ -1,13 +1,13 @@
 /** What the router has recorded, held against what is really so: who leads, and what the cluster has yet to come to by itself. */
 import { type NodeRecord, type PartitionRecord, quorumSize, type Topology } from '../common/topology.ts';
 import type { Leadership } from '../node/core/leadership.ts';
-import type { Engine } from '../node/shell/core-runner.ts';
+import type { CoreRunner } from '../node/shell/index.ts';
 import { type Network, ROUTER } from './network.ts';
 import type { LocalNode } from './node.ts';
 
 /** A partition that takes writes. */
 export interface Led {
-  readonly engine: Engine;
+  readonly runner: CoreRunner;
   readonly leadership: Leadership;
 }
 
@@ -40,12 +40,12 @@ export class Overview {
   /** What is still to come, in words; null: nothing. */
   missing(): string | null {
     if (this.#records.size === 0) return 'the cluster is not formed';
-    for (const [id, { engine }] of this.#nodes) {
+    for (const [id, { runner }] of this.#nodes) {
       const known = this.#known.get(id);
       if (known?.membership === 'NODE_GONE') continue;
       if (!this.#reaches(ROUTER, id)) {
         if (known?.alive) return `the router does not miss ${id}`;
-      } else if (!known?.alive || known.boot !== engine?.core.options.boot) return `${id} is not attached`;
+      } else if (!known?.alive || known.boot !== runner?.core.options.boot) return `${id} is not attached`;
     }
     const open = [...this.#records.values()].find(
       (record) => this.#ledOf(record) === null && this.#getsLeader(record),
@@ -53,16 +53,16 @@ export class Overview {
     return open === undefined ? null : `partition ${open.partition} has no leader`;
   }
 
-  #engineOf(id: string): Engine | undefined {
-    return this.#nodes.get(id)?.engine;
+  #runnerOf(id: string): CoreRunner | undefined {
+    return this.#nodes.get(id)?.runner;
   }
 
   #reaches(from: string, id: string): boolean {
-    return this.#engineOf(id) !== undefined && this.#network.connects(from, id);
+    return this.#runnerOf(id) !== undefined && this.#network.connects(from, id);
   }
 
   #writesFor(from: string, id: string): boolean {
-    return this.#reaches(from, id) && !this.#engineOf(id)!.core.diskFull;
+    return this.#reaches(from, id) && !this.#runnerOf(id)!.core.diskFull;
   }
 
   #hasQuorum(from: string, { voters }: PartitionRecord): boolean {
@@ -82,9 +82,9 @@ export class Overview {
   #ledOf(record: PartitionRecord): Led | null {
     const { leader, established, partition, epoch } = record;
     if (leader === null || !established || !this.#canCommit(leader.node, record)) return null;
-    const engine = this.#engineOf(leader.node)!;
-    const leadership = engine.core.leadershipOf(partition);
+    const runner = this.#runnerOf(leader.node)!;
+    const leadership = runner.core.leadershipOf(partition);
     const serves = leadership?.epoch === epoch && leadership.serving && leadership.pauseTarget === '';
-    return serves && leadership.hasQuorumContact() ? { engine, leadership } : null;
+    return serves && leadership.hasQuorumContact() ? { runner, leadership } : null;
   }
 }

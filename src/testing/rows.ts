@@ -8,15 +8,15 @@ import { BATCH_OPERATIONS_MAX, CLIENT_ID_BYTES, MESSAGE_BYTES_TARGET } from '../
 import { type Command, NO_CONDITION } from '../node/core/entry.ts';
 import * as layout from '../node/core/layout.ts';
 import { SUB_ROWS } from '../node/core/sub-rows.ts';
-import { keyAfter, type Page, type PageRange } from '../node/store/contract.ts';
+import { keyAfter, type Page, type PageRange } from '../node/store/index.ts';
 import type { Led } from './overview.ts';
 
 const PAGE = { rowsMax: BATCH_OPERATIONS_MAX, bytesMax: 4 * MESSAGE_BYTES_TARGET };
 
 /** Reads a page of the decided state. */
-function read({ engine, leadership }: Led, range: PageRange): Promise<Page> {
+function read({ runner, leadership }: Led, range: PageRange): Promise<Page> {
   return new Promise((resolve, reject) => {
-    engine.run(() =>
+    runner.run(() =>
       leadership.replica.machine.openView(false, (failure, _mark, view) => {
         if (view === undefined) return reject(failure);
         view.read(range, (error, page) => {
@@ -68,9 +68,9 @@ export class Eraser {
     this.#append(led, { kind: 'tick' });
   }
 
-  #append({ engine, leadership: { writes, replica } }: Led, command: Command): number {
+  #append({ runner, leadership: { writes, replica } }: Led, command: Command): number {
     const sequence = ++this.#sequence;
-    engine.run(() => {
+    runner.run(() => {
       const id = { client: this.#client, sequence, lowWater: sequence, sessionTime: writes.clock };
       writes.append('quorum', command.kind === 'tick' ? null : id, command);
     });

@@ -83,7 +83,13 @@ export const CHAOS_MUTANTS: Readonly<Record<Guarantee, ChaosMutant>> = {
     // In the shell of a node, which only real processes run.
     bug: {
       name: 'a node answers only while it hears a router',
-      edits: [{ in: 'NodeShell.makeEngine', call: 'sessions.reply', to: 'this.controllers?.attached && $' }],
+      edits: [
+        {
+          in: 'NodeShell.recover',
+          property: 'streams',
+          to: '{ reply: (...all) => this.#controllers?.attached && $.reply(...all) }',
+        },
+      ],
     },
     faults: 'kill-router',
     rounds: 1,

@@ -11,8 +11,8 @@ import { pathToFileURL } from 'node:url';
 import { Level } from 'level';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { NodeDisk } from '../../src/common/disk/node-disk.ts';
-import { type LevelStore, openLevelStore } from '../../src/node/store/level-store.ts';
 import type { Store, StoreRow, StoreView } from '../../src/node/store/contract.ts';
+import { type LevelStore, openLevelStore } from '../../src/node/store/level-store.ts';
 import { call, temporaryDirectory } from './callbacks.ts';
 
 const bytes = (text: string): Uint8Array => Buffer.from(text, 'latin1');

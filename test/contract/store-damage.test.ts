@@ -9,9 +9,9 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { NodeDisk } from '../../src/common/disk/node-disk.ts';
 import { createRandom } from '../../src/common/random.ts';
 import { type StoreDamage, StoreFiles } from '../../src/common/tables/files.ts';
+import type { Page, RowRange, StoreView } from '../../src/node/store/contract.ts';
 import { type LevelStore, openLevelStore } from '../../src/node/store/level-store.ts';
 import type { LevelStoreOptions } from '../../src/node/store/options.ts';
-import type { Page, RowRange, StoreView } from '../../src/node/store/contract.ts';
 import { call, temporaryDirectory } from './callbacks.ts';
 
 const KEYS = Array.from({ length: 600 }, (_, at) => `key-${'é'.repeat(at % 5)}${at}`).sort();

@@ -9,7 +9,14 @@
 
 import { type Callback, DiskError, type DiskErrorCode } from '../../src/common/disk/disk.ts';
 import { assert } from '../../src/common/errors.ts';
-import type { Page, PageRange, Store, StoreRow, StoreView, StoreWrite } from '../../src/node/store/contract.ts';
+import type {
+  Page,
+  PageRange,
+  Store,
+  StoreRow,
+  StoreView,
+  StoreWrite,
+} from '../../src/node/store/contract.ts';
 import { BadBlocks, spanOf } from './bad-blocks.ts';
 
 /** What the store needs from the simulator, and its speeds in virtual ms. */

@@ -4,9 +4,9 @@
  */
 import type { DiskError } from '../../src/common/disk/disk.ts';
 import { createRandom } from '../../src/common/random.ts';
+import type { RecoveredReplica, ReplicaMeta, Wal, WalEntry } from '../../src/node/wal/contract.ts';
 import { dumpWal } from '../../src/node/wal/dump.ts';
 import { segmentNumber } from '../../src/node/wal/segment.ts';
-import type { RecoveredReplica, ReplicaMeta, Wal, WalEntry } from '../../src/node/wal/contract.ts';
 import { type OpenedWal, openWal } from '../../src/node/wal/wal.ts';
 import type { WriterOptions } from '../../src/node/wal/writer.ts';
 import { SimDisk } from '../../src/testing/sim-disk.ts';

@@ -5,8 +5,7 @@
 import { cp, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { RingkeepError } from '../../common/errors.ts';
-import { StoreFiles } from '../../common/tables/files.ts';
-import { CHECKED_NAME, decodeChecked, tableName } from '../../common/tables/manifest.ts';
+import { CHECKED_NAME, decodeChecked, StoreFiles, tableName } from '../../common/tables/index.ts';
 import {
   type ActiveFault,
   ANYWHERE,

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { LOCK_NAME, NodeDisk } from '../../common/disk/node-disk.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { quorumSize, type Topology } from '../../common/topology.ts';
-import { readTopology, TOPOLOGY_NAME } from '../../node/meta/topology-file.ts';
+import { readTopology, TOPOLOGY_NAME } from '../../node/meta/index.ts';
 
 /** Tells whether nothing is at a path. What cannot be looked at is not known to be gone. */
 export function isGone(path: string): boolean {

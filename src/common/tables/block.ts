@@ -11,6 +11,7 @@
  */
 
 import { uncompressSync } from 'snappy';
+import { compareAt } from '../bytes.ts';
 import { crc32c } from '../crc32c.ts';
 
 export const TRAILER_BYTES = 5;
@@ -68,16 +69,6 @@ export function varints(...numbers: readonly number[]): Buffer {
     bytes.push(rest);
   }
   return Buffer.from(bytes);
-}
-
-/** Orders `length` bytes at `at` against a key. Keys are short: a call of `Buffer.compare` takes longer than this loop. */
-export function compareAt(bytes: Uint8Array, at: number, length: number, key: Uint8Array): number {
-  const common = Math.min(length, key.length);
-  for (let i = 0; i < common; i++) {
-    const difference = bytes[at + i]! - key[i]!;
-    if (difference !== 0) return difference;
-  }
-  return length - key.length;
 }
 
 /** Orders the row key of a key with a tag against `key`. */

@@ -5,25 +5,6 @@
  *   filter   bits | u8 probes
  */
 
-const SEED = 0xbc9f1d34;
-const FACTOR = 0xc6a4a793;
-
-/** Returns the hash that filters are made with, as a signed 32-bit integer. */
-export function hashOfKey(key: Uint8Array): number {
-  const { length } = key;
-  let hash = SEED ^ Math.imul(length, FACTOR);
-  let at = 0;
-  for (; at + 4 <= length; at += 4) {
-    const word = key[at]! | (key[at + 1]! << 8) | (key[at + 2]! << 16) | (key[at + 3]! << 24);
-    hash = Math.imul((hash + word) | 0, FACTOR);
-    hash ^= hash >>> 16;
-  }
-  if (at === length) return hash;
-  for (let shift = 0; at < length; at++, shift += 8) hash = (hash + (key[at]! << shift)) | 0;
-  hash = Math.imul(hash, FACTOR);
-  return hash ^ (hash >>> 24);
-}
-
 /** Tells whether the block of rows at `offset` may have a key with this hash. */
 export function mayHave(filters: Buffer, offset: number, hash: number): boolean {
   const end = filters.length - 5;

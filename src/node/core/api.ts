@@ -4,8 +4,8 @@
  */
 import type { Topology } from '../../common/topology.ts';
 import type { PeerMessage, Prepare, ReplicaReport, Request, Seal } from '../../wire/protocol/index.ts';
-import type { Store } from '../store/contract.ts';
-import type { RecoveredReplica, WalEntry } from '../wal/contract.ts';
+import type { Store } from '../store/index.ts';
+import type { RecoveredReplica, WalEntry } from '../wal/index.ts';
 import type { Effects } from './effects.ts';
 
 /** Identity and bounds of a node; sizes in bytes, times in ms. */

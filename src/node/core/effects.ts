@@ -8,8 +8,8 @@
 import type { DiskError } from '../../common/disk/disk.ts';
 import type { Topology } from '../../common/topology.ts';
 import type { PeerMessage, ReplicaReport, Reply, SealReply } from '../../wire/protocol/index.ts';
-import type { Page, PageRange, StoreView, StoreWrite } from '../store/contract.ts';
-import type { WalAppend, WalEntry } from '../wal/contract.ts';
+import type { Page, PageRange, StoreView, StoreWrite } from '../store/index.ts';
+import type { WalAppend, WalEntry } from '../wal/index.ts';
 
 /** A read of log entries that are no longer in memory. */
 export interface WalReadEffect {

@@ -5,7 +5,7 @@
 import type { RingkeepError } from '../../common/errors.ts';
 import type { AckLevel, PartitionRecord, Replica as ReplicaName } from '../../common/topology.ts';
 import type { PeerMessage, Receipt, Reply, SealReply } from '../../wire/protocol/index.ts';
-import type { WalAppend } from '../wal/contract.ts';
+import type { WalAppend } from '../wal/index.ts';
 import type { NodeCoreOptions } from './api.ts';
 import type { CopyBudget } from './copy-budget.ts';
 import type { CopyRoom } from './copy-room.ts';

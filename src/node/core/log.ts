@@ -6,7 +6,7 @@
  * the entries whose lsn is fsynced; nothing at or below commitIndex is ever truncated.
  */
 import { assert } from '../../common/errors.ts';
-import type { WalAppend } from '../wal/contract.ts';
+import type { WalAppend } from '../wal/index.ts';
 import { decodeEntry, type Entry, keyCommands } from './entry.ts';
 
 /** An entry in memory; `entry` is decoded at most once. */

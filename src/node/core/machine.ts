@@ -8,7 +8,7 @@
 import { NO_BYTES, toLatin1 } from '../../common/bytes.ts';
 import { DiskError } from '../../common/disk/disk.ts';
 import { assert } from '../../common/errors.ts';
-import type { StoreView, StoreWrite } from '../store/contract.ts';
+import type { StoreView, StoreWrite } from '../store/index.ts';
 import type { StoreEffect } from './effects.ts';
 import type { Command, DueKey, Entry, KeyCommand, RequestId } from './entry.ts';
 import type { EpochStarts } from './epoch-starts.ts';

@@ -19,7 +19,7 @@ import {
   type SealReply,
   toFailure,
 } from '../../wire/protocol/index.ts';
-import type { WalAppend } from '../wal/contract.ts';
+import type { WalAppend } from '../wal/index.ts';
 import type { NodeCoreEvents, NodeCoreOptions, RestoreInput } from './api.ts';
 import { Checkpoints } from './checkpoints.ts';
 import { CopyBudget } from './copy-budget.ts';

@@ -7,7 +7,7 @@
 import { RingkeepError } from '../../common/errors.ts';
 import { READ_VIEW_IDLE_MS, READ_VIEWS_MAX } from '../../common/limits.ts';
 import { readViewId } from '../../wire/protocol/index.ts';
-import type { StoreView } from '../store/contract.ts';
+import type { StoreView } from '../store/index.ts';
 import type { Host } from './host.ts';
 import type { Replica } from './replica.ts';
 

@@ -9,7 +9,7 @@ import { DiskError } from '../../common/disk/disk.ts';
 import { mayCreateReplica, parseReplicaId } from '../../common/replica-id.ts';
 import type { PartitionRecord } from '../../common/topology.ts';
 import type { ReplicaReport } from '../../wire/protocol/index.ts';
-import type { RecoveredReplica, ReplicaMeta } from '../wal/contract.ts';
+import type { RecoveredReplica, ReplicaMeta } from '../wal/index.ts';
 import type { RestoreInput } from './api.ts';
 import { decodeEntry, UnknownEntryError } from './entry.ts';
 import { EpochStarts } from './epoch-starts.ts';

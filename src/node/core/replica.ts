@@ -9,7 +9,7 @@ import type { DiskError } from '../../common/disk/disk.ts';
 import { assert } from '../../common/errors.ts';
 import type { PartitionRecord, Replica as ReplicaName } from '../../common/topology.ts';
 import type { PeerMessage, ReplicaReport, Seal, SealReply } from '../../wire/protocol/index.ts';
-import type { ReplicaMeta } from '../wal/contract.ts';
+import type { ReplicaMeta } from '../wal/index.ts';
 import { type Entry, encodeEntry, UnknownEntryError } from './entry.ts';
 import { Follower } from './follower.ts';
 import { Freshness } from './freshness.ts';

@@ -6,7 +6,7 @@
 import { assert } from '../../common/errors.ts';
 import { APPEND_IDLE_MS, APPEND_IN_FLIGHT_BYTES_MAX, LOG_COPY_BYTES_MIN } from '../../common/limits.ts';
 import type { AppendReply, SnapshotPull } from '../../wire/protocol/index.ts';
-import type { WalEntry } from '../wal/contract.ts';
+import type { WalEntry } from '../wal/index.ts';
 import { isMove } from './copy-budget.ts';
 import type { Host } from './host.ts';
 import type { Leadership } from './leadership.ts';

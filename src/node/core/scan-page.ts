@@ -8,7 +8,7 @@ import type { DiskError } from '../../common/disk/disk.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { SCAN_BYTES_MAX, SCAN_ROWS_MAX } from '../../common/limits.ts';
 import type { Request, Row, Rows, ScanOperation } from '../../wire/protocol/index.ts';
-import type { Page } from '../store/contract.ts';
+import type { Page } from '../store/index.ts';
 import { damagedRead, failedRead, shown } from './answers.ts';
 import type { Host, RequestHandle } from './host.ts';
 import { type KeyRange, rangeOf } from './key-range.ts';

@@ -10,7 +10,7 @@ import type { DiskError } from '../../common/disk/disk.ts';
 import { SCRUB_NEWS_MS } from '../../common/limits.ts';
 import { hashBytes } from '../../common/native-hash.ts';
 import type { Scrub } from '../../wire/protocol/index.ts';
-import type { StoreRow, StoreView } from '../store/contract.ts';
+import type { StoreRow, StoreView } from '../store/index.ts';
 import {
   DamagedRowError,
   relativeKey,

@@ -6,7 +6,7 @@
  */
 import { bytesEqual, NO_BYTES } from '../../common/bytes.ts';
 import type { SnapshotChunk, SnapshotOffer } from '../../wire/protocol/index.ts';
-import type { StoreWrite } from '../store/contract.ts';
+import type { StoreWrite } from '../store/index.ts';
 import { isMove } from './copy-budget.ts';
 import { EpochStarts } from './epoch-starts.ts';
 import type { Host } from './host.ts';

@@ -5,7 +5,7 @@
 import { crc32c } from '../../common/crc32c.ts';
 import type { Replica as ReplicaName } from '../../common/topology.ts';
 import type { SnapshotChunk, SnapshotPull } from '../../wire/protocol/index.ts';
-import type { StoreRow, StoreView } from '../store/contract.ts';
+import type { StoreRow, StoreView } from '../store/index.ts';
 import { isMove } from './copy-budget.ts';
 import {
   type AppliedMark,

@@ -1,11 +1,10 @@
 /** Collects the keys of one replica whose values are not known any more, and makes few ranges of them. */
 import { LOST_RANGES_MAX } from '../../common/limits.ts';
-import type { Command } from '../core/entry.ts';
-import { keyCommands } from '../core/entry.ts';
+import { type Command, keyCommands } from '../core/entry.ts';
 import { needsOf } from '../core/execute.ts';
 import { ALL_KEYS, hexOf, isLost } from '../core/lost-keys.ts';
-import { overlap, type RowRange } from '../store/contract.ts';
-import type { LostKeys } from '../wal/contract.ts';
+import { overlap, type RowRange } from '../store/index.ts';
+import type { LostKeys } from '../wal/index.ts';
 
 /** See the head of this file. It may name more keys than it was told, never fewer. */
 export class Doubts {

@@ -6,8 +6,8 @@ import { promisify } from 'node:util';
 import { DamagedRowError } from '../core/layout.ts';
 import { ReplicaLog } from '../core/log.ts';
 import { Machine, type MachineState } from '../core/machine.ts';
-import type { Store, StoreWrite } from '../store/contract.ts';
-import type { WalEntry } from '../wal/contract.ts';
+import type { Store, StoreWrite } from '../store/index.ts';
+import type { WalEntry } from '../wal/index.ts';
 
 /** Of the entries whose effects are one batch. */
 const CHUNK_BYTES = 1024 * 1024;

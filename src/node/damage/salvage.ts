@@ -13,9 +13,15 @@ import type { MachineState } from '../core/machine.ts';
 import { blankState, replaySessions } from '../core/replica-set.ts';
 import { SaltSets } from '../core/salt-sets.ts';
 import { type SessionLimits, Sessions } from '../core/sessions.ts';
-import type { NodeStore } from '../store/level-store.ts';
-import { keyAfter, overlap, type RowRange, type StoreRow, type StoreWrite } from '../store/contract.ts';
-import type { RecoveredReplica, ReplicaMeta, WalEntry } from '../wal/contract.ts';
+import {
+  keyAfter,
+  type NodeStore,
+  overlap,
+  type RowRange,
+  type StoreRow,
+  type StoreWrite,
+} from '../store/index.ts';
+import type { RecoveredReplica, ReplicaMeta, WalEntry } from '../wal/index.ts';
 import { Doubts } from './doubts.ts';
 import { redo, write } from './redo.ts';
 

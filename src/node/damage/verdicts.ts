@@ -10,10 +10,8 @@ import { generationOf, storeRange } from '../core/layout.ts';
 import { GENERATIONS_PER_BOOT } from '../core/node-core.ts';
 import { blankMeta } from '../core/replica-set.ts';
 import { sessionLimits } from '../core/sessions.ts';
-import type { NodeStore } from '../store/level-store.ts';
-import { overlap, type RowRange } from '../store/contract.ts';
-import type { RecoveredReplica, ReplicaMeta, WalAppend } from '../wal/contract.ts';
-import type { OpenedWal } from '../wal/wal.ts';
+import { type NodeStore, overlap, type RowRange } from '../store/index.ts';
+import type { OpenedWal, RecoveredReplica, ReplicaMeta, WalAppend } from '../wal/index.ts';
 import { hasWholeLog, rebuild, salvage, storedIndex } from './salvage.ts';
 
 /** What may become of a replica, as people are told. */

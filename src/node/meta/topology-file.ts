@@ -10,7 +10,7 @@ import { asBuffer, NO_BYTES } from '../../common/bytes.ts';
 import { crc32c } from '../../common/crc32c.ts';
 import { type Disk, DiskError } from '../../common/disk/disk.ts';
 import type { Topology } from '../../common/topology.ts';
-import { readIfThere } from '../wal/recovery.ts';
+import { readIfThere } from '../wal/index.ts';
 
 /** Its name in the directory. */
 export const TOPOLOGY_NAME = 'TOPOLOGY';

@@ -8,11 +8,10 @@
 import { RingkeepError } from '../../common/errors.ts';
 import { HEARTBEAT_MS } from '../../common/limits.ts';
 import type { Log } from '../../common/log.ts';
-import { type Reconnecting, reconnecting } from '../../wire/dial/index.ts';
+import { grpcConnector, type Reconnecting, reconnecting } from '../../wire/dial/index.ts';
 import type {
   AddressCheck,
   Attachment,
-  Connector,
   ControllerMessage,
   Heartbeat,
   Hello,
@@ -23,6 +22,7 @@ import type {
 import { FollowedStore } from './followed-store.ts';
 
 export interface ControllerEvents {
+  hello(): Hello;
   opening(): Opening;
   heartbeat(sequence: number): Heartbeat;
   /** Returns false to refuse: the router belongs to another cluster. */
@@ -37,37 +37,25 @@ const REFUSALS: ReadonlySet<string> = new Set(['WRONG_CLUSTER', 'WRONG_NODE', 'R
 
 /** Keeps a stream to every router open. */
 export class ControllerLinks {
-  readonly #links: Reconnecting<Attachment>[] = [];
+  readonly #links: Reconnecting<Attachment>[];
   readonly #events: ControllerEvents;
   readonly #log: Log;
   readonly #timer: NodeJS.Timeout;
   readonly #followed = new FollowedStore();
   #sequence = 0;
 
-  constructor(options: {
-    routers: readonly string[];
-    connector: Connector;
-    hello: () => Hello;
-    events: ControllerEvents;
-    log: Log;
-  }) {
-    this.#events = options.events;
-    this.#log = options.log;
-    for (const address of options.routers) {
-      this.#links.push(reconnecting((signals) => this.#attach(address, options, signals)));
-    }
+  constructor(routers: readonly string[], log: Log, events: ControllerEvents) {
+    this.#events = events;
+    this.#log = log;
+    this.#links = routers.map((address) => reconnecting((signals) => this.#attach(address, signals)));
     this.#timer = setInterval(() => this.heartbeat(), HEARTBEAT_MS);
   }
 
-  #attach(
-    address: string,
-    options: { connector: Connector; hello: () => Hello },
-    signals: { up(): void; down(): void },
-  ): Attachment {
-    const hello = { ...options.hello(), storeId: this.#followed.current(performance.now()) };
+  #attach(address: string, signals: { up(): void; down(): void }): Attachment {
+    const hello = { ...this.#events.hello(), storeId: this.#followed.current(performance.now()) };
     let storeId = '';
     let follows = false;
-    const attachment = options.connector.attachController(address, hello, this.#events.opening(), {
+    const attachment = grpcConnector.attachController(address, hello, this.#events.opening(), {
       onWelcome: (welcome) => {
         storeId = welcome.storeId;
         if (!this.#events.welcomed(welcome)) {

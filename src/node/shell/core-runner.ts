@@ -4,20 +4,25 @@
  * INVARIANT: an exception out of the core or the WAL ends the node (`fail`): a broken invariant is never run past.
  */
 import { performance } from 'node:perf_hooks';
-import { assert } from '../../common/errors.ts';
+import { assert, FailStop } from '../../common/errors.ts';
 import { TICK_MS } from '../../common/limits.ts';
 import type { Topology } from '../../common/topology.ts';
 import type { PeerMessage, ReplicaReport, Reply, SealReply } from '../../wire/protocol/index.ts';
 import type { CoreEvent, Effects, StoreEffect } from '../core/effects.ts';
 import type { NodeCore } from '../core/node-core.ts';
-import type { Store } from '../store/contract.ts';
-import type { Wal } from '../wal/contract.ts';
+import type { Store } from '../store/index.ts';
+import type { Wal, WalListener } from '../wal/index.ts';
 
-/** Where effects go that leave the node. */
-export interface EngineOutputs {
-  sendPeers(node: string, messages: PeerMessage[]): void;
+/** What takes records, messages and replies. Each feeds the runner as well, so they are made after it. */
+export interface RunnerPorts {
+  readonly wal: Wal;
+  readonly peers: { send(node: string, messages: PeerMessage[]): void };
+  readonly streams: { reply(connection: number, replies: Reply[]): void };
+}
+
+/** Where the other effects go. */
+export interface RunnerOutputs {
   sendController(part: { sealReplies?: SealReply[]; reports?: ReplicaReport[] }): void;
-  reply(connection: number, replies: Reply[]): void;
   topologyChanged(change: Topology): void;
   event(event: CoreEvent): void;
   /** Called once. */
@@ -25,26 +30,29 @@ export interface EngineOutputs {
 }
 
 /** Runs one node core on real time. */
-export class Engine {
+export class CoreRunner implements WalListener {
   readonly core: NodeCore;
   readonly #store: Store;
-  readonly #outputs: EngineOutputs;
+  readonly #outputs: RunnerOutputs;
   readonly #wall: () => number;
-  #wal: Wal | null = null;
+  readonly #timers = new Set<NodeJS.Timeout>();
+  #ports: RunnerPorts | null = null;
+  #isWalFull = false;
+  #isSpaceLow = false;
   #scheduled = false;
   #stopped = false;
   #tickedAt = performance.now();
 
-  constructor(core: NodeCore, store: Store, outputs: EngineOutputs, wall = Date.now) {
+  constructor(core: NodeCore, store: Store, outputs: RunnerOutputs, wall = Date.now) {
     this.#wall = wall;
     this.core = core;
     this.#store = store;
     this.#outputs = outputs;
   }
 
-  /** Hands over the WAL, which needs the engine as its listener before it exists. */
-  attachWal(wal: Wal): void {
-    this.#wal = wal;
+  /** Called once, when the WAL is recovered and before the core is restored. */
+  attach(ports: RunnerPorts): void {
+    this.#ports = ports;
   }
 
   /** Feeds one event to the core; its effects are carried out at the end of this event-loop turn. */
@@ -67,6 +75,39 @@ export class Engine {
     const lateMs = Math.max(0, now - this.#tickedAt - TICK_MS);
     this.#tickedAt = now;
     this.run((core) => core.tick(lateMs));
+  }
+
+  durable(lsn: number): void {
+    // Records from before are those that mend the log, not the core's.
+    if (this.#ports !== null) this.run((core) => core.durable(lsn));
+  }
+
+  full(isFull: boolean): void {
+    this.#isWalFull = isFull;
+    this.spaceLow(this.#isSpaceLow);
+  }
+
+  /** Tells the core whether its disk counts as full: for this, or since the WAL finds no room. */
+  spaceLow(isLow: boolean): void {
+    this.#isSpaceLow = isLow;
+    this.run((core) => core.diskFullChanged(this.#isWalFull || isLow));
+  }
+
+  failed(error: Error): void {
+    this.fail(new FailStop('the WAL cannot be made durable', error));
+  }
+
+  /** The WAL's timers. They run after `stop` too, since the WAL is closed later. */
+  readonly schedule = (delayMs: number, run: () => void): void => {
+    const timer = setTimeout(() => {
+      this.#timers.delete(timer);
+      run();
+    }, delayMs);
+    this.#timers.add(timer.unref());
+  };
+
+  clearTimers(): void {
+    for (const timer of this.#timers) clearTimeout(timer);
   }
 
   /** Ends the node for good. */
@@ -92,9 +133,9 @@ export class Engine {
   }
 
   #perform(effects: Effects): void {
-    const wal = this.#wal;
+    const wal = this.#ports?.wal;
     const outputs = this.#outputs;
-    if (wal !== null) {
+    if (wal !== undefined) {
       let lsn = 0;
       for (const record of effects.wal) lsn = wal.append(record);
       assert(lsn === 0 || lsn === this.core.appendedLsn, 'the WAL and the core count records alike');
@@ -121,7 +162,7 @@ export class Engine {
       if (batch === undefined) batches.set(node, [message]);
       else batch.push(message);
     }
-    for (const [node, batch] of batches) this.#outputs.sendPeers(node, batch);
+    for (const [node, batch] of batches) this.#ports!.peers.send(node, batch);
   }
 
   #reply(replies: Effects['replies']): void {
@@ -132,7 +173,7 @@ export class Engine {
       if (batch === undefined) batches.set(connection, [reply]);
       else batch.push(reply);
     }
-    for (const [connection, batch] of batches) this.#outputs.reply(connection, batch);
+    for (const [connection, batch] of batches) this.#ports!.streams.reply(connection, batch);
   }
 
   #performStore(effect: StoreEffect): void {

@@ -5,28 +5,27 @@ import { RingkeepError } from '../../common/errors.ts';
 import { TICK_MS } from '../../common/limits.ts';
 import type { CoreEvent } from '../core/effects.ts';
 import { shownLost } from '../core/lost-keys.ts';
+import { FATES, type Findings, isAlone } from '../damage/index.ts';
+import type { CoreRunner } from './core-runner.ts';
 import type { NodeDirectory } from './directory.ts';
-import type { Engine } from './core-runner.ts';
-import type { Findings } from '../damage/findings.ts';
-import { FATES, isAlone } from '../damage/verdicts.ts';
 
 /** Longest wait for the WAL when keys are given up. */
 const DURABLE_MS = 5_000;
 
 /** Of one opening of a node. */
-export class DamageDesk {
-  readonly #engine: Engine;
+export class DamageService {
+  readonly #runner: CoreRunner;
   readonly #directory: NodeDirectory;
   readonly #findings: Findings;
 
-  constructor(engine: Engine, directory: NodeDirectory, findings: Findings) {
-    this.#engine = engine;
+  constructor(runner: CoreRunner, directory: NodeDirectory, findings: Findings) {
+    this.#runner = runner;
     this.#directory = directory;
     this.#findings = findings;
   }
 
   report(): DamageReport {
-    const { replicas, options } = this.#engine.core;
+    const { replicas, options } = this.#runner.core;
     const all = [...replicas.byPartition.values()];
     const mending = all.filter(
       ({ usable, isLearner, record }) =>
@@ -42,7 +41,7 @@ export class DamageDesk {
 
   /** Takes note of a replica that the core has given up. Returns whether it is an only one, which the next opening salvages. */
   noteDamaged({ partition = 0, reason }: CoreEvent): boolean {
-    const { core } = this.#engine;
+    const { core } = this.#runner;
     const meta = core.replicas.byPartition.get(partition)?.meta;
     if (meta === undefined || this.#directory.givenUp.has(meta.replica)) return false;
     const alone = isAlone(meta, core.recordOf(partition));
@@ -59,18 +58,18 @@ export class DamageDesk {
 
   /** Whether it has replicas, and each is its partition's only one. */
   hasNobodyToAsk(): boolean {
-    const { core } = this.#engine;
+    const { core } = this.#runner;
     const all = [...core.replicas.byPartition.values()];
     return all.length > 0 && all.every(({ meta, partition }) => isAlone(meta, core.recordOf(partition)));
   }
 
   /** Ends the refusal of lost keys in these partitions. Resolves with the number of ranges, once that is durable. */
   async giveUp(partitions: readonly number[]): Promise<number> {
-    const replicas = [...this.#engine.core.replicas.byPartition.values()].filter(({ partition }) =>
+    const replicas = [...this.#runner.core.replicas.byPartition.values()].filter(({ partition }) =>
       partitions.includes(partition),
     );
     let ranges = 0;
-    this.#engine.run((core) => {
+    this.#runner.run((core) => {
       for (const replica of replicas) {
         const { lost, ...meta } = replica.meta;
         if (lost === undefined) continue;
@@ -97,7 +96,7 @@ export class DamageDesk {
 
   /** Removes the stores that were set aside, if their space is needed and nothing waits to be replaced or given up. */
   makeRoom(): void {
-    if (!this.#engine.core.room.full) return;
+    if (!this.#runner.core.room.full) return;
     const { mending, lost } = this.report();
     if (mending.length + lost.length === 0) void this.#directory.removeSetAside();
   }

@@ -16,18 +16,17 @@ import {
   NodeDisk,
 } from '../../common/disk/node-disk.ts';
 import type { Log } from '../../common/log.ts';
-import { orDamage, removeStore, StoreDamage } from '../../common/tables/files.ts';
+import { orDamage, removeStore, StoreDamage } from '../../common/tables/index.ts';
 import type { Topology } from '../../common/topology.ts';
 import type { NodeCoreOptions } from '../core/api.ts';
-import type { Findings } from '../damage/findings.ts';
-import { FATES, isHit, judge, type Verdict } from '../damage/verdicts.ts';
-import { type Format, mendFormat, openFormat } from '../meta/format.ts';
-import { type NodeStore, openLevelStore } from '../store/level-store.ts';
+import { FATES, type Findings, isHit, judge, type Verdict } from '../damage/index.ts';
+import { type Format, mendFormat, openFormat, readTopology, TOPOLOGY_NAME } from '../meta/index.ts';
+import { type Mended, type NodeStore, openLevelStore } from '../store/index.ts';
+import { type OpenedWal, type OpenWal, openWal, WAL_DEFAULTS } from '../wal/index.ts';
 import type { NodeOptions } from './options.ts';
-import { readTopology, TOPOLOGY_NAME } from '../meta/topology-file.ts';
-import type { Mended } from '../store/inspection.ts';
-import type { WalListener } from '../wal/contract.ts';
-import { type OpenedWal, openWal, WAL_DEFAULTS } from '../wal/wal.ts';
+
+/** Who hears the WAL, and runs its timers. */
+type WalOwner = Pick<OpenWal, 'listener' | 'schedule'>;
 
 const STORE = 'store';
 const SET_ASIDE = 'store.damaged-';
@@ -64,7 +63,6 @@ export class NodeDirectory {
   readonly #log: Log;
   readonly #findings: Findings;
   #lock: DirectoryLock | undefined;
-  readonly #timers = new Set<NodeJS.Timeout>();
   #setAside: string[] = [];
 
   constructor(options: NodeOptions, log: Log, findings: Findings) {
@@ -123,13 +121,9 @@ export class NodeDirectory {
   }
 
   /** Opens the WAL, and settles what becomes of damaged replicas. */
-  async recover(options: NodeCoreOptions, listener: WalListener): Promise<void> {
+  async recover(options: NodeCoreOptions, owner: WalOwner): Promise<void> {
     const { store, topology } = this;
-    let isMending = false;
-    const found = this.#openWal({
-      ...listener,
-      durable: (lsn) => void (isMending || listener.durable(lsn)),
-    });
+    const found = this.#openWal(owner);
     const opened = this.format.isLogEndLost ? withoutEnds(found) : found;
     for (const problem of opened.problems) this.#log.warn('wal_problem', { problem });
     const lost = [...store.checked.lost, ...this.mended.flatMap((mended) => mended.lost)];
@@ -137,18 +131,17 @@ export class NodeDirectory {
     const records = verdicts.flatMap((verdict) => verdict.records);
     this.opened = opened;
     if (records.length > 0) {
-      isMending = true;
       await promisify(store.sync.bind(store))();
       for (const record of records) opened.wal.append(record);
       await promisify(opened.wal.close.bind(opened.wal))();
-      listener.full(false);
+      owner.listener.full(false);
     }
     await store.forgetLost();
-    if (isMending) this.opened = this.#openWal(listener);
+    if (records.length > 0) this.opened = this.#openWal(owner);
     this.#tellAll(opened, verdicts);
   }
 
-  #openWal(listener: WalListener): OpenedWal {
+  #openWal(owner: WalOwner): OpenedWal {
     const { walSegmentBytes = WAL_DEFAULTS.segmentBytes, walReserveBytes = WAL_DEFAULTS.reserveBytes } =
       this.#options;
     const { dataDirectory, surroundings } = this.#options;
@@ -158,14 +151,7 @@ export class NodeDirectory {
       disk: this.disk,
       directory: 'wal',
       found: (lastLsn) => this.format.noteLogEnd(lastLsn),
-      schedule: (delayMs, run) => {
-        const timer = setTimeout(() => {
-          this.#timers.delete(timer);
-          run();
-        }, delayMs);
-        this.#timers.add(timer.unref());
-      },
-      listener,
+      ...owner,
       options: { segmentBytes: walSegmentBytes, reserveBytes: walReserveBytes, aheadBytes },
     });
   }
@@ -236,7 +222,6 @@ export class NodeDirectory {
   async close(): Promise<void> {
     await new Promise((closed) => this.opened.wal.close(closed));
     await new Promise((closed) => this.store.close(closed));
-    for (const timer of this.#timers) clearTimeout(timer);
     await this.#lock?.release();
   }
 }

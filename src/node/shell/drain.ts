@@ -2,7 +2,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { NodeCore } from '../core/node-core.ts';
 import type { ControllerLinks } from './controllers.ts';
-import type { Engine } from './core-runner.ts';
+import type { CoreRunner } from './core-runner.ts';
 
 const POLL_MS = 20;
 /** Longest wait for commits and answers at the end, also when the grace was used up by waiting for a successor. */
@@ -23,14 +23,14 @@ function handsOver(core: NodeCore, led: Set<number>): boolean {
 }
 
 /** Hands over until the wall time `until` at most. */
-export async function drain(engine: Engine, controllers: ControllerLinks, until: number): Promise<void> {
-  const { core } = engine;
-  engine.run(() => core.drain());
+export async function drain(runner: CoreRunner, controllers: ControllerLinks, until: number): Promise<void> {
+  const { core } = runner;
+  runner.run(() => core.drain());
   controllers.heartbeat();
   const led = new Set<number>();
   while (handsOver(core, led) && controllers.attached && Date.now() < until) await delay(POLL_MS);
   // What nobody has taken over (no controller, no other voter): let it commit, and answer those who wait.
-  engine.run(() => core.pauseLeaderships());
+  runner.run(() => core.pauseLeaderships());
   const settleUntil = Date.now() + SETTLE_MS;
   while (!core.settled && Date.now() < settleUntil) await delay(POLL_MS);
 }

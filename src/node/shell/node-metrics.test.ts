@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { BatchTimes, type StorageFigures, storageFigures } from '../store/storage-figures.ts';
+import { BatchTimes } from '../store/level-store.ts';
+import { type StorageFigures, storageFigures } from '../store/storage-figures.ts';
 import { type NodeFigures, NodeMetrics } from './node-metrics.ts';
 
 const FIGURES: NodeFigures = {
@@ -35,6 +36,7 @@ describe('the metrics of a node', () => {
         asked += 1;
         return storage;
       },
+      new Map(),
     );
     const before = await registry.metrics();
     expect(metricIn(before, 'replicas')).toBe('4');
@@ -80,6 +82,7 @@ describe('the metrics of a node', () => {
       'n1',
       () => FIGURES,
       () => none,
+      new Map(),
     );
     for (const result of ['agreed', 'agreed', 'damaged'])
       metrics.event({ level: 'info', event: `scrub_${result}`, partition: 1, result });

@@ -4,7 +4,7 @@ import * as limits from '../../common/limits.ts';
 import type { Log, LogLevel } from '../../common/log.ts';
 import { createRandom } from '../../common/random.ts';
 import type { NodeCoreOptions } from '../core/api.ts';
-import type { Format } from '../meta/format.ts';
+import type { Format } from '../meta/index.ts';
 import type { NodeSurroundings } from './surroundings.ts';
 
 /** How a node is started. Addresses are HOST:PORT; port 0 takes a free one. */

@@ -13,7 +13,7 @@ import {
   TABLE_VALUES,
 } from '../core/layout.ts';
 import type { Replica } from '../core/replica.ts';
-import type { Page, Store, StoreView } from '../store/contract.ts';
+import type { Page, Store, StoreView } from '../store/index.ts';
 
 const CHUNK_BYTES = 256 * 1024;
 

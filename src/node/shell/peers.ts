@@ -8,9 +8,8 @@
 import { RingkeepError } from '../../common/errors.ts';
 import type { Log } from '../../common/log.ts';
 import type { NodeRecord } from '../../common/topology.ts';
-import { type Reconnecting, reconnecting } from '../../wire/dial/index.ts';
+import { grpcConnector, type Reconnecting, reconnecting } from '../../wire/dial/index.ts';
 import type {
-  Connector,
   Hello,
   Peer,
   PeerMessage,
@@ -18,51 +17,36 @@ import type {
   ReplicationHandler,
   Subscription,
 } from '../../wire/protocol/index.ts';
+import type { CoreRunner } from './core-runner.ts';
 
 interface Inbound {
   readonly address: string;
   readonly link: Reconnecting<Subscription>;
 }
 
-export interface PeerEvents {
-  connected(node: string): void;
-  /** A node from which messages come now speaks this protocol version. */
-  speaks(node: string, protocol: number): void;
-  messages(node: string, messages: PeerMessage[]): void;
+interface PeerOptions {
+  readonly nodeId: string;
+  readonly overrides: ReadonlyMap<string, string>;
+  readonly hello: (expectedNode: string) => Hello;
+  readonly runner: CoreRunner;
+  readonly log: Log;
 }
 
 /** Keeps the replication links of one node. */
 export class PeerLinks {
-  readonly #nodeId: string;
-  readonly #connector: Connector;
-  readonly #overrides: ReadonlyMap<string, string>;
-  readonly #hello: (expectedNode: string) => Hello;
-  readonly #events: PeerEvents;
-  readonly #log: Log;
+  readonly #options: PeerOptions;
   readonly #inbound = new Map<string, Inbound>();
   readonly #outbound = new Map<string, PeerPush>();
 
-  constructor(options: {
-    nodeId: string;
-    connector: Connector;
-    overrides: ReadonlyMap<string, string>;
-    hello: (expectedNode: string) => Hello;
-    events: PeerEvents;
-    log: Log;
-  }) {
-    this.#nodeId = options.nodeId;
-    this.#connector = options.connector;
-    this.#overrides = options.overrides;
-    this.#hello = options.hello;
-    this.#events = options.events;
-    this.#log = options.log;
+  constructor(options: PeerOptions) {
+    this.#options = options;
   }
 
   /** Follows the addresses of the topology: subscribes to every other node. */
   follow(nodes: readonly NodeRecord[]): void {
     for (const node of nodes) {
-      if (node.id === this.#nodeId) continue;
-      const address = this.#overrides.get(node.id) ?? node.address;
+      if (node.id === this.#options.nodeId) continue;
+      const address = this.#options.overrides.get(node.id) ?? node.address;
       const known = this.#inbound.get(node.id);
       if (node.membership === 'NODE_GONE') {
         known?.link.stop();
@@ -76,16 +60,17 @@ export class PeerLinks {
   }
 
   #subscribe(node: string, address: string): Reconnecting<Subscription> {
+    const { hello, runner, log } = this.#options;
     return reconnecting((signals) =>
-      this.#connector.subscribePeer(address, this.#hello(node), {
+      grpcConnector.subscribePeer(address, hello(node), {
         onWelcome: ({ protocol }) => {
           signals.up();
-          this.#log.info('peer_link_up', { peer: node, address, protocol });
-          this.#events.speaks(node, protocol);
+          log.info('peer_link_up', { peer: node, address, protocol });
+          runner.run((core) => core.peerSpeaks(node, protocol));
         },
-        onMessages: (messages) => this.#events.messages(node, messages),
+        onMessages: (messages) => runner.run((core) => core.peerMessages(node, messages)),
         onEnd: (error) => {
-          this.#log.debug('peer_link_down', { peer: node, address, code: error.code });
+          log.debug('peer_link_down', { peer: node, address, code: error.code });
           signals.down();
         },
       }),
@@ -96,12 +81,12 @@ export class PeerLinks {
   readonly service: ReplicationHandler = {
     onSubscribe: (peer: Peer, push: PeerPush) => {
       const { nodeId, role } = peer.hello;
-      if (role !== 'node' || nodeId === '' || nodeId === this.#nodeId) {
+      if (role !== 'node' || nodeId === '' || nodeId === this.#options.nodeId) {
         throw new RingkeepError('INVALID_ARGUMENT', 'only another node subscribes to replication');
       }
       this.#outbound.get(nodeId)?.close();
       this.#outbound.set(nodeId, push);
-      this.#events.connected(nodeId);
+      this.#options.runner.run((core) => core.peerConnected(nodeId));
       return {
         onEnd: () => {
           if (this.#outbound.get(nodeId) === push) this.#outbound.delete(nodeId);

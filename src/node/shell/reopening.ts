@@ -4,7 +4,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { DRAIN_MS } from '../../common/limits.ts';
-import { StoreDamage } from '../../common/tables/files.ts';
+import { StoreDamage } from '../../common/tables/index.ts';
 import type { NodeOptions } from './options.ts';
 
 /** A running node. */

@@ -1,8 +1,4 @@
-/**
- * What a node answers: operations of clients and routers, the topology for direct clients, administration. Connections
- * get numbers; the core knows nothing else of them.
- */
-import { NO_BYTES } from '../../common/bytes.ts';
+/** What a node answers besides requests: the topology for direct clients, and administration. */
 import { RingkeepError } from '../../common/errors.ts';
 import { partitionOf } from '../../common/hash.ts';
 import type { Topology } from '../../common/topology.ts';
@@ -10,66 +6,17 @@ import {
   type AdminHandler,
   type HotReply,
   hotLimit,
-  type KeyValueHandler,
   type NodeStatus,
-  type Reply,
   type SaltedKey,
   type ScrubOrder,
   type ScrubReply,
-  type SessionConnection,
   type TopologyHandler,
   type TopologyPush,
   withRepair,
 } from '../../wire/protocol/index.ts';
-import type { Store } from '../store/contract.ts';
-import type { Engine } from './core-runner.ts';
+import type { Store } from '../store/index.ts';
+import type { CoreRunner } from './core-runner.ts';
 import { hashPartition } from './partition-hash.ts';
-
-/** Sessions of clients and routers. */
-export class Sessions {
-  readonly #connections = new Map<number, SessionConnection>();
-  #nextConnection = 1;
-  readonly #engine: Engine;
-  readonly #counted: (replies: readonly Reply[]) => void;
-
-  constructor(engine: Engine, counted: (replies: readonly Reply[]) => void) {
-    this.#engine = engine;
-    this.#counted = counted;
-  }
-
-  readonly service: KeyValueHandler = {
-    onSession: (peer, connection) => {
-      const number = this.#nextConnection++;
-      const clientId = peer.hello.role === 'router' ? NO_BYTES : peer.hello.clientId;
-      this.#connections.set(number, connection);
-      const engine = this.#engine;
-      return {
-        onRequests: (requests) =>
-          engine.run((core) => {
-            for (const request of requests) core.request(number, request, clientId);
-          }),
-        onCancels: (ids) =>
-          engine.run((core) => {
-            for (const id of ids) core.cancel(number, id);
-          }),
-        onCredits: () => {},
-        onEnd: () => {
-          this.#connections.delete(number);
-          engine.run((core) => core.connectionClosed(number));
-        },
-      };
-    },
-  };
-
-  reply(connection: number, replies: Reply[]): void {
-    this.#counted(replies);
-    this.#connections.get(connection)?.reply(replies);
-  }
-
-  get count(): number {
-    return this.#connections.size;
-  }
-}
 
 /** Watchers of the topology: the full one first, then every change. */
 export class TopologyWatchers {
@@ -100,26 +47,26 @@ export class TopologyWatchers {
 }
 
 /** Begins a scrub of partitions that are led here, or tells how one stands. */
-async function scrub(engine: Engine, { run, partitions }: ScrubOrder): Promise<ScrubReply> {
+async function scrub(runner: CoreRunner, { run, partitions }: ScrubOrder): Promise<ScrubReply> {
   let wanted = run;
   if (wanted === 0) {
     // Before the core is told: what it throws ends the node.
-    const count = engine.core.topology()?.partitions ?? 0;
+    const count = runner.core.topology()?.partitions ?? 0;
     const unknown = partitions.find((partition) => partition >= count);
     if (unknown !== undefined)
       throw new RingkeepError('INVALID_ARGUMENT', `there is no partition ${unknown}`);
-    engine.run((core) => {
+    runner.run((core) => {
       wanted = core.scrubs.begin(partitions);
     });
   }
-  const found = engine.core.scrubs.tell(wanted);
+  const found = runner.core.scrubs.tell(wanted);
   if (found === null) throw new RingkeepError('INVALID_ARGUMENT', `this process knows of no scrub ${run}`);
-  const topology = engine.core.topology();
+  const topology = runner.core.topology();
   return { run: wanted, partitions: found.map((each) => withRepair(each, topology)) };
 }
 
 /** What this node is asked for most. */
-export function hotOf({ core }: Engine, limit: number): HotReply {
+export function hotOf({ core }: CoreRunner, limit: number): HotReply {
   const report = core.hot.report(hotLimit(limit));
   const partitions = core.topology()?.partitions ?? 1;
   const keys = report.keys.map((key) => ({ ...key, partition: partitionOf(key.key, partitions) }));
@@ -127,7 +74,7 @@ export function hotOf({ core }: Engine, limit: number): HotReply {
 }
 
 /** The salted keys of the partitions that are led here, with the nodes that lead those of their copies. */
-function saltsOf(core: Engine['core']): SaltedKey[] {
+function saltsOf(core: CoreRunner['core']): SaltedKey[] {
   const reports = [...core.replicas.byPartition.values()].flatMap(({ leadership }) =>
     leadership === null ? [] : [...leadership.salts.report(), ...leadership.counters.report()],
   );
@@ -142,7 +89,7 @@ function saltsOf(core: Engine['core']): SaltedKey[] {
 
 /** Status, hashes and scrubs. */
 export function adminService(
-  engine: Engine,
+  runner: CoreRunner,
   store: Store,
   own: () => NodeStatus,
   figures: () => object,
@@ -151,13 +98,13 @@ export function adminService(
   return {
     giveUp: async (_peer, partitions) => ({ ranges: await giveUp(partitions) }),
     status: async () => ({
-      topology: engine.core.topology(),
+      topology: runner.core.topology(),
       nodes: [own()],
-      replicas: engine.core.reportAll(),
+      replicas: runner.core.reportAll(),
       json: JSON.stringify(figures()),
     }),
     hashPartition: async (_peer, partition) => {
-      const replica = engine.core.replicas.byPartition.get(partition);
+      const replica = runner.core.replicas.byPartition.get(partition);
       if (replica === undefined || !replica.usable) {
         throw new RingkeepError(
           'INVALID_ARGUMENT',
@@ -175,7 +122,7 @@ export function adminService(
     moves: async () => {
       throw new RingkeepError('INVALID_ARGUMENT', 'a node moves no replicas: ask a router');
     },
-    hot: async (_peer, limit) => hotOf(engine, limit),
-    scrub: (_peer, order) => scrub(engine, order),
+    hot: async (_peer, limit) => hotOf(runner, limit),
+    scrub: (_peer, order) => scrub(runner, order),
   };
 }

@@ -1,8 +1,8 @@
 /** What a node inside a test is given in the place of its machine: time, chance, network, disk. A node in production has none of it. */
 import type { Disk } from '../../common/disk/disk.ts';
 import type { Services } from '../../wire/protocol/index.ts';
-import type { NodeStore } from '../store/level-store.ts';
-import type { Engine } from './core-runner.ts';
+import type { NodeStore } from '../store/index.ts';
+import type { CoreRunner } from './core-runner.ts';
 
 /** Storage that is no directory. */
 export interface NodeMemory {
@@ -13,7 +13,7 @@ export interface NodeMemory {
 
 /** An open node, from within. */
 export interface NodeInside {
-  readonly engine: Engine;
+  readonly runner: CoreRunner;
   /** Has it look at its free space now. */
   checkSpace(): void;
 }

@@ -2,9 +2,13 @@
  * Blocks on their way from a file into memory, and those that stay there for a while.
  * INVARIANT: the bytes that are handed out are the very bytes that were held against the block's checksum.
  */
-import { checksumOf, unpack } from '../../common/tables/block.ts';
-import { type OpenFile, StoreDamage } from '../../common/tables/files.ts';
-import type { CheckedBlock } from '../../common/tables/table-check.ts';
+import {
+  type CheckedBlock,
+  checksumOf,
+  type OpenFile,
+  StoreDamage,
+  unpack,
+} from '../../common/tables/index.ts';
 
 /** Blocks up to this size are read within the call: from the page cache that takes a tenth of what waking a thread does. */
 const QUICK_BYTES_MAX = 64 * 1024;

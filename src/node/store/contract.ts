@@ -39,14 +39,13 @@ export function overlap(one: RowRange, other: RowRange): boolean {
   return Buffer.compare(one.from, other.to) < 0 && Buffer.compare(other.from, one.to) < 0;
 }
 
-/** Asserts that a batch keeps out of ranges that are being cleared. */
-export function assertOutside(batch: readonly StoreWrite[], clearing: Iterable<RowRange>): void {
-  for (const { from, to } of clearing)
-    for (const { key } of batch)
-      assert(
-        Buffer.compare(key, from) < 0 || Buffer.compare(key, to) >= 0,
-        'nothing writes into a range being cleared',
-      );
+/** Asserts that a batch keeps out of a range that is being cleared. */
+export function assertOutside(batch: readonly StoreWrite[], { from, to }: RowRange): void {
+  for (const { key } of batch)
+    assert(
+      Buffer.compare(key, from) < 0 || Buffer.compare(key, to) >= 0,
+      'nothing writes into a range being cleared',
+    );
 }
 
 /** The rows of a range, until about `bytesMax` bytes (at least one row), or `rowsMax` rows. */

@@ -5,23 +5,26 @@
  * INVARIANT: where rows are cut out, CHECKED says so durably before the bytes that showed it go.
  */
 
-import { orDamage, StoreDamage, type StoreFiles } from '../../common/tables/files.ts';
 import {
   CHECKED_NAME,
   type Checked,
   CURRENT_NAME,
+  checkNamed,
   decodeChecked,
   decodeCurrent,
   emptyList,
   encodeChecked,
   encodeManifest,
   manifestName,
+  orDamage,
   readOn,
+  StoreDamage,
+  type StoreFiles,
   type TableEntry,
   type TableList,
+  type TableParts,
   tableName,
-} from '../../common/tables/manifest.ts';
-import { checkNamed, type TableParts } from '../../common/tables/table-check.ts';
+} from '../../common/tables/index.ts';
 import type { RowRange } from './contract.ts';
 import { mendTable, PAGE_BYTES } from './table-mend.ts';
 

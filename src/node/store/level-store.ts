@@ -1,6 +1,6 @@
 /**
  * The node's `Store` on LevelDB. Owns the order of operations, what survives a crash, and the throttling of
- * `clear`. It knows nothing of keys. LevelDB writes and compacts; what is read, `store/` reads and checks (its DESIGN.md).
+ * `clear`. It knows nothing of keys. LevelDB writes and compacts; what is read, reader.ts reads and checks (its DESIGN.md).
  * INVARIANT: LevelDB's own log is never trusted. It is written without fsync, and after a power cut its
  * reader skips unreadable blocks and goes on behind them (db/log_reader.cc, kBadRecord): a hole, not a
  * prefix. So opening deletes it. What remains are the tables that the MANIFEST names; each is a whole
@@ -11,8 +11,7 @@
  * INVARIANT: after the first failed write no later one is tried, so that no gap can arise. Reads go on.
  */
 import { performance } from 'node:perf_hooks';
-import type { Callback } from '../../common/disk/disk.ts';
-import { DiskError } from '../../common/disk/disk.ts';
+import { type Callback, DiskError } from '../../common/disk/disk.ts';
 import {
   isCorruption,
   type LevelDatabase,
@@ -22,13 +21,8 @@ import {
   toDiskError,
 } from '../../common/disk/leveldb.ts';
 import { assert } from '../../common/errors.ts';
-import { StoreDamage, StoreFiles } from '../../common/tables/files.ts';
-import { manifestName } from '../../common/tables/manifest.ts';
-import { closedError, RangeRemoval } from './range-removal.ts';
-import { type BatchFigures, BatchTimes } from './storage-figures.ts';
-import { type Inspected, inspect } from './inspection.ts';
-import { LEVEL_STORE_DEFAULTS, type LevelStoreOptions } from './options.ts';
-import { StoreReader } from './reader.ts';
+import { SLOW_BATCH_MS } from '../../common/limits.ts';
+import { manifestName, StoreDamage, StoreFiles } from '../../common/tables/index.ts';
 import {
   assertOutside,
   type Page,
@@ -38,6 +32,41 @@ import {
   type StoreView,
   type StoreWrite,
 } from './contract.ts';
+import { type Inspected, inspect } from './inspection.ts';
+import { LEVEL_STORE_DEFAULTS, type LevelStoreOptions } from './options.ts';
+import { closedError, RangeRemoval } from './range-removal.ts';
+import { StoreReader } from './reader.ts';
+
+/**
+ * How long the store took for batches, from the call of LevelDB to its answer. LevelDB makes a writer wait 1 ms at 8 files in
+ * level 0, and as long as it takes at 12, or while both memtables are full. The time holds what else is in the way too: a
+ * free thread of the pool, and the turn of the event loop that hears the answer.
+ */
+export interface BatchFigures {
+  readonly batches: number;
+  /** Bytes of keys and values in them, rows of our own included: about what LevelDB's log took. */
+  readonly batchBytes: number;
+  /** Those that took longer than `SLOW_BATCH_MS`, the time that they took in all, and the longest. */
+  readonly slowBatches: number;
+  readonly slowBatchMs: number;
+  readonly longestBatchMs: number;
+}
+
+/** Counts the batches of a store. */
+export class BatchTimes {
+  readonly figures = { batches: 0, batchBytes: 0, slowBatches: 0, slowBatchMs: 0, longestBatchMs: 0 };
+
+  /** Notes a batch of `bytes` that took `ms`. */
+  add(bytes: number, ms: number): void {
+    const { figures } = this;
+    figures.batches += 1;
+    figures.batchBytes += bytes;
+    figures.longestBatchMs = Math.max(figures.longestBatchMs, ms);
+    if (ms <= SLOW_BATCH_MS) return;
+    figures.slowBatches += 1;
+    figures.slowBatchMs += ms;
+  }
+}
 
 /** How loaded the store is, for shedding load before LevelDB stalls every writer, and what its batches took. */
 export interface LevelStoreFigures extends LevelFigures, BatchFigures {
@@ -168,7 +197,7 @@ export class LevelStore implements Store {
   }
 
   write(batch: readonly StoreWrite[], done: Callback): void {
-    assertOutside(batch, this.#clearing);
+    for (const range of this.#clearing) assertOutside(batch, range);
     this.#enqueueWrite(batch, done);
   }
 

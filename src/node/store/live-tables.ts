@@ -6,21 +6,23 @@
  */
 import { crc32c } from '../../common/crc32c.ts';
 import { DiskError } from '../../common/disk/disk.ts';
-import { type OpenFile, StoreDamage, type StoreFiles } from '../../common/tables/files.ts';
 import {
   CHECKED_NAME,
   type Checked,
   CURRENT_NAME,
+  checkTable,
   decodeCurrent,
   emptyList,
   encodeChecked,
   manifestName,
+  type OpenFile,
   readOn,
+  StoreDamage,
+  type StoreFiles,
   type TableEntry,
   type TableList,
   tableName,
-} from '../../common/tables/manifest.ts';
-import { checkTable } from '../../common/tables/table-check.ts';
+} from '../../common/tables/index.ts';
 import type { RowRange } from './contract.ts';
 import type { Inspected } from './inspection.ts';
 import { Table, type TableMemory } from './table.ts';

@@ -1,6 +1,6 @@
 /** What a store on LevelDB may be told when it is opened, with the defaults and their reasons. */
 import type { Disk } from '../../common/disk/disk.ts';
-import type { StoreDamage } from '../../common/tables/files.ts';
+import type { StoreDamage } from '../../common/tables/index.ts';
 
 /** Sizes that suit a node with some GiB of data on two cores. */
 export const LEVEL_STORE_DEFAULTS = {

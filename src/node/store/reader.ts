@@ -5,15 +5,15 @@
  * INVARIANT: after damage was met, nothing that LevelDB writes is taken over any more; what is read is still right.
  */
 import { setTimeout as delay } from 'node:timers/promises';
+import { hashOfKey } from '../../common/bytes.ts';
 import { DiskError } from '../../common/disk/disk.ts';
-import { StoreDamage, type StoreFiles } from '../../common/tables/files.ts';
-import { hashOfKey } from '../../common/tables/filter.ts';
-import { closedError } from './range-removal.ts';
-import type { Page, PageRange, RowRange } from './contract.ts';
+import { StoreDamage, type StoreFiles } from '../../common/tables/index.ts';
 import { BlockCache, BlockLoader } from './block-cache.ts';
+import type { Page, PageRange, RowRange } from './contract.ts';
 import type { Inspected } from './inspection.ts';
 import { LiveTables } from './live-tables.ts';
 import type { LevelStoreOptions } from './options.ts';
+import { closedError } from './range-removal.ts';
 import { RecentRows } from './recent-rows.ts';
 import { pageOf } from './runs.ts';
 import type { TableSet } from './table-set.ts';

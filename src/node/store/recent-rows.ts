@@ -6,8 +6,8 @@
  * INVARIANT: slabs go oldest first, once checked tables have all that is in them.
  */
 
-import { compareAt, firstNotBefore } from '../../common/tables/block.ts';
-import { hashOfKey } from '../../common/tables/filter.ts';
+import { compareAt, hashOfKey } from '../../common/bytes.ts';
+import { firstNotBefore } from '../../common/tables/index.ts';
 import type { StoreWrite } from './contract.ts';
 import type { RowVersion, Run, RunRange } from './runs.ts';
 import type { Found } from './table.ts';

@@ -3,7 +3,7 @@
  * Lets the event loop turn while it passes many deletions.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { compareAt } from '../../common/tables/block.ts';
+import { compareAt } from '../../common/bytes.ts';
 import type { Page, PageRange, RowRange, StoreRow } from './contract.ts';
 
 /** A row as one write has left it; `value` null: deleted. Writes are numbered as LevelDB does, one `sequence` each. */

@@ -1,5 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { BatchTimes, SLOW_BATCH_MS, storageFigures } from './storage-figures.ts';
+import { SLOW_BATCH_MS } from '../../common/limits.ts';
+import { BatchTimes } from './level-store.ts';
+import { storageFigures } from './storage-figures.ts';
 
 const EMPTY = { level0Files: 0, tableBytes: 0, deepestBytes: 0, tableBytesWritten: 0 };
 

@@ -3,57 +3,12 @@
  * how often writers had to wait for compaction. Plain arithmetic over counters that the WAL, the store and the core keep; it
  * reads no disk. All counters begin with the process.
  */
-import type { LevelFigures } from '../../common/disk/leveldb.ts';
 
-/** A batch that the store takes longer for than this counts as slow: the usual ones take single ms. */
-export const SLOW_BATCH_MS = 100;
+import type { LevelFigures } from '../../common/disk/leveldb.ts';
+import type { BatchFigures } from './level-store.ts';
 
 /** Below that much of clients' writes the WAL, whose file grows ahead, says nothing about their amplification. */
 const AMPLIFIED_BYTES_MIN = 1024 * 1024;
-
-/**
- * How long the store took for batches, from the call of LevelDB to its answer. LevelDB makes a writer wait 1 ms at 8 files in
- * level 0, and as long as it takes at 12, or while both memtables are full. The time holds what else is in the way too: a
- * free thread of the pool, and the turn of the event loop that hears the answer.
- */
-export interface BatchFigures {
-  readonly batches: number;
-  /** Bytes of keys and values in them, rows of our own included: about what LevelDB's log took. */
-  readonly batchBytes: number;
-  /** Those that took longer than `SLOW_BATCH_MS`, the time that they took in all, and the longest. */
-  readonly slowBatches: number;
-  readonly slowBatchMs: number;
-  readonly longestBatchMs: number;
-}
-
-/** Counts the batches of a store. */
-export class BatchTimes {
-  #batches = 0;
-  #batchBytes = 0;
-  #slowBatches = 0;
-  #slowBatchMs = 0;
-  #longestBatchMs = 0;
-
-  /** Notes a batch of `bytes` that took `ms`. */
-  add(bytes: number, ms: number): void {
-    this.#batches += 1;
-    this.#batchBytes += bytes;
-    this.#longestBatchMs = Math.max(this.#longestBatchMs, ms);
-    if (ms <= SLOW_BATCH_MS) return;
-    this.#slowBatches += 1;
-    this.#slowBatchMs += ms;
-  }
-
-  get figures(): BatchFigures {
-    return {
-      batches: this.#batches,
-      batchBytes: this.#batchBytes,
-      slowBatches: this.#slowBatches,
-      slowBatchMs: this.#slowBatchMs,
-      longestBatchMs: this.#longestBatchMs,
-    };
-  }
-}
 
 /** Bytes, files and ms of one node; a field of the figures that its Status call returns as JSON. */
 export interface StorageFigures extends BatchFigures {

@@ -8,16 +8,16 @@ import {
   BlockReader,
   checksumOf,
   decodeFooter,
+  digestOf,
   encodeTable,
   FOOTER_BYTES,
   type Handle,
   masked,
   TAG_BYTES,
+  type TableEntry,
   TRAILER_BYTES,
   unpack,
-} from '../../common/tables/block.ts';
-import type { TableEntry } from '../../common/tables/manifest.ts';
-import { digestOf } from '../../common/tables/table-check.ts';
+} from '../../common/tables/index.ts';
 import { keyAfter, type RowRange } from './contract.ts';
 
 /** What disks lose, or give back as it was earlier. */

@@ -3,8 +3,7 @@
  * then level after level. They stay open for as long as somebody reads the set.
  */
 
-import { compareTagged, firstNotBefore, TAG_BYTES } from '../../common/tables/block.ts';
-import type { TableList } from '../../common/tables/manifest.ts';
+import { compareTagged, firstNotBefore, TAG_BYTES, type TableList } from '../../common/tables/index.ts';
 import type { RowRange } from './contract.ts';
 import type { RowVersion, Run, RunRange } from './runs.ts';
 import type { Found, Table } from './table.ts';

@@ -2,11 +2,16 @@
  * A table that was found whole, open for reading: single rows, and runs of them. Fails with StoreDamage where it is not whole any more.
  * INVARIANT: that a row is there, and that it is not, is told from checked blocks alone: index, filter and rows.
  */
-import { BlockReader, compareTagged } from '../../common/tables/block.ts';
-import type { OpenFile } from '../../common/tables/files.ts';
-import { mayHave } from '../../common/tables/filter.ts';
-import type { TableEntry } from '../../common/tables/manifest.ts';
-import { type CheckedBlock, checkTable, type TableParts } from '../../common/tables/table-check.ts';
+import {
+  BlockReader,
+  type CheckedBlock,
+  checkTable,
+  compareTagged,
+  mayHave,
+  type OpenFile,
+  type TableEntry,
+  type TableParts,
+} from '../../common/tables/index.ts';
 import type { BlockCache, BlockLoader, Cached } from './block-cache.ts';
 import type { RowVersion, RunRange } from './runs.ts';
 

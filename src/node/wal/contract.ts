@@ -97,7 +97,7 @@ export interface Wal {
   /**
    * Drops whole segments from the head, no more than leaves `keepBytes` (for followers that come back), after
    * writing every newest meta again. Entries below their partition's floor (exclusive) go; those from it on
-   * stay, and so that a few of them do not keep everything, they are copied to the end of the log (DESIGN.md
+   * stay, and so that a few of them do not keep everything, they are rewritten to the end of the log (DESIGN.md
    * says how many). `floors` lacks a partition: nothing of it is needed. Goes on in the background; one at a
    * time, a further call meanwhile does nothing.
    */
@@ -111,7 +111,7 @@ export interface Wal {
   durableLsn(): number;
   /** Bytes in all segments. */
   bytes(): number;
-  /** Bytes written to segments since the opening: records, copies, marks, headers and blanks; the reserve and the manifest not. */
+  /** Bytes written to segments since the opening: records, rewrites, marks, headers and blanks; the reserve and the manifest not. */
   writtenBytes(): number;
   /** Writes what is buffered and a closing mark, fsyncs, closes. */
   close(done: (error: DiskError | null) => void): void;

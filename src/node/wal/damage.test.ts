@@ -10,7 +10,7 @@ import { dumpWal } from './dump.ts';
 import { decodeManifest } from './manifest.ts';
 import {
   byteView,
-  FLAG_COPY,
+  FLAG_REWRITE,
   putRecord,
   recordLength,
   sealHeader,
@@ -347,7 +347,7 @@ describe('damage of copies', { timeout: 240_000 }, () => {
    * their originals are listed (and nothing proves the last group), or the head is gone, at that moment or
    * after some more and a close.
    */
-  function buildCopies(state: 'beside' | 'alone' | 'closed'): ReturnType<typeof filesOf> {
+  function buildRewrites(state: 'beside' | 'alone' | 'closed'): ReturnType<typeof filesOf> {
     const machine = new Machine(1, { segmentBytes: 600, reserveBytes: 0 });
     machine.open();
     for (const partition of PARTITIONS) {
@@ -395,7 +395,7 @@ describe('damage of copies', { timeout: 240_000 }, () => {
   test.each(['alone', 'closed'] as const)(
     'every flipped bit of the only copies (%s) harms its own partition, and never silently',
     (state) => {
-      const { files, segments } = buildCopies(state);
+      const { files, segments } = buildRewrites(state);
       const salt = saltOf(files);
       const machine = machineWith(files);
       expect(judge(machine)).toEqual({ whole: PARTITIONS, damaged: [], absent: [] });
@@ -419,7 +419,7 @@ describe('damage of copies', { timeout: 240_000 }, () => {
   );
 
   test('while the originals are listed, no flipped bit of the last segment loses an entry', () => {
-    const { files, segments } = buildCopies('beside');
+    const { files, segments } = buildRewrites('beside');
     const machine = machineWith(files);
     expect(judge(machine).whole).toEqual(PARTITIONS);
     expect(machine.copies()).toMatchObject({ beside: LAST, alone: 0 });
@@ -435,7 +435,7 @@ describe('damage of copies', { timeout: 240_000 }, () => {
   });
 
   test.each(['alone', 'closed', 'beside'] as const)('no cut of the last segment (%s) is silent', (state) => {
-    const { files, segments } = buildCopies(state);
+    const { files, segments } = buildRewrites(state);
     const name = segments.at(-1) ?? '';
     const good = files.get(name) ?? new Uint8Array(0);
     for (let length = 0; length < good.length; length++) {
@@ -445,10 +445,10 @@ describe('damage of copies', { timeout: 240_000 }, () => {
   });
 
   test.each([
-    ['above the end', LAST + 1, 1, FLAG_COPY],
-    ['of another epoch', LAST, 2, FLAG_COPY],
-    ['that does not begin at the end', LAST - 1, 1, FLAG_COPY],
-    ['with a flag that is not known', LAST, 1, FLAG_COPY | 64],
+    ['above the end', LAST + 1, 1, FLAG_REWRITE],
+    ['of another epoch', LAST, 2, FLAG_REWRITE],
+    ['that does not begin at the end', LAST - 1, 1, FLAG_REWRITE],
+    ['with a flag that is not known', LAST, 1, FLAG_REWRITE | 64],
   ])('a copy %s was never written: its partition is damaged', (_, index, epoch, flags) => {
     const { files, segments } = build();
     const name = segments.at(-1) ?? '';

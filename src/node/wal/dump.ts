@@ -4,10 +4,11 @@
  * damage means for a partition is `replay.ts`.
  */
 import type { Disk } from '../../common/disk/disk.ts';
-import { copiedPayload, decodeMark, decodeMeta, isWellFormed, type MarkLine } from './payloads.ts';
+import type { ReplicaMeta } from './contract.ts';
+import { decodeMark, decodeMeta, isWellFormed, type MarkLine, rewrittenPayload } from './payloads.ts';
 import {
-  FLAG_COPY,
   FLAG_RESET,
+  FLAG_REWRITE,
   segmentSeed,
   TYPE_DROP,
   TYPE_ENTRY,
@@ -17,7 +18,6 @@ import {
 } from './record.ts';
 import { loadSegment, readDirectory } from './recovery.ts';
 import { scanSegment } from './segment.ts';
-import type { ReplicaMeta } from './contract.ts';
 
 const TYPES: Readonly<Record<number, string>> = {
   [TYPE_ENTRY]: 'entry',
@@ -101,7 +101,7 @@ export function* dumpWal(disk: Disk, directory: string): Generator<DumpLine> {
         yield { kind: 'bad', segment, offset, length: payloadLength, reason };
         continue;
       }
-      const isCopy = type === TYPE_ENTRY && (header.flags & FLAG_COPY) !== 0;
+      const isRewrite = type === TYPE_ENTRY && (header.flags & FLAG_REWRITE) !== 0;
       yield {
         kind: 'record',
         segment,
@@ -113,8 +113,8 @@ export function* dumpWal(disk: Disk, directory: string): Generator<DumpLine> {
         partition: type === TYPE_MARK ? null : partition,
         index,
         epoch,
-        payloadBytes: isCopy ? copiedPayload(payload).length : payloadLength,
-        ...(isCopy ? { copy: true } : {}),
+        payloadBytes: isRewrite ? rewrittenPayload(payload).length : payloadLength,
+        ...(isRewrite ? { copy: true } : {}),
         ...(type === TYPE_META
           ? { meta: decodeMeta(payload), reset: (header.flags & FLAG_RESET) !== 0 }
           : {}),

@@ -5,7 +5,7 @@ import { crc32c } from '../../common/crc32c.ts';
 import { dumpWal } from './dump.ts';
 import { decodeManifest, encodeManifest } from './manifest.ts';
 import { encodeMark, encodeMeta } from './payloads.ts';
-import { FLAG_COPY, type RecordHeader, TYPE_ENTRY, TYPE_MARK, TYPE_META } from './record.ts';
+import { FLAG_REWRITE, type RecordHeader, TYPE_ENTRY, TYPE_MARK, TYPE_META } from './record.ts';
 import { encodeSegmentHeader, segmentName } from './segment.ts';
 import { Tail } from './tail.ts';
 
@@ -42,7 +42,7 @@ test.each<[string, Partial<RecordHeader>, Uint8Array]>([
   ['a META without voters', {}, metaWith({ voters: undefined })],
   ['a META with a voter that is none', {}, metaWith({ voters: [null] })],
   ['a META with half an index', {}, metaWith({ baseIndex: 0.5 })],
-  ['a copy without its head', { type: TYPE_ENTRY, flags: FLAG_COPY }, Buffer.of(1)],
+  ['a copy without its head', { type: TYPE_ENTRY, flags: FLAG_REWRITE }, Buffer.of(1)],
   ['an entry 0', { type: TYPE_ENTRY, index: 0 }, Buffer.of()],
   ['an entry beyond the safe integers', { type: TYPE_ENTRY, index: 2 ** 60 }, Buffer.of()],
 ])('%s damages its partition alone, and for good', (_, fields, payload) => {

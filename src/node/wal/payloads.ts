@@ -1,16 +1,17 @@
 /**
  * The payloads that the WAL reads itself: META (a replica's durable state, as JSON, since it is rare and
- * should be readable in a dump), MARK (where every partition's log stands), and what a copy has before its
+ * should be readable in a dump), MARK (where every partition's log stands), and what a rewrite has before its
  * entry's. Pure.
  *
  *     MARK:  count u32 | 0 u32 | count × ( partition u32 | 0 u32 | lastLsn u64 | lastIndex u64 | lastEpoch u64 )
- *     copy:  epoch of the entry below, 0 if unknown, u64 | payload of the entry
+ *     rewrite:  epoch of the entry below, 0 if unknown, u64 | payload of the entry
  */
 
 import { isCount, isFields, isListOf, parseFields } from '../../common/json-shape.ts';
+import type { ReplicaMeta } from './contract.ts';
 import {
   byteView,
-  FLAG_COPY,
+  FLAG_REWRITE,
   getSafe,
   putSafe,
   type RecordHeader,
@@ -19,7 +20,6 @@ import {
   TYPE_MARK,
   TYPE_META,
 } from './record.ts';
-import type { ReplicaMeta } from './contract.ts';
 
 /** One line of a MARK: `lastEpoch` is the epoch of the entry at `lastIndex`, 0 if unknown. */
 export interface MarkLine {
@@ -30,7 +30,7 @@ export interface MarkLine {
 }
 
 const LINE_BYTES = 32;
-const COPY_HEAD_BYTES = 8;
+const REWRITE_HEAD_BYTES = 8;
 
 /** Encodes the payload of a META record. */
 export function encodeMeta(meta: ReplicaMeta): Uint8Array {
@@ -72,27 +72,27 @@ export function decodeMark(payload: Uint8Array): MarkLine[] {
   return lines;
 }
 
-/** Bytes of the record of a copy whose entry has a payload of `length` bytes. */
-export function copyLength(length: number): number {
-  return recordLength(COPY_HEAD_BYTES + length);
+/** Bytes of the record of a rewrite whose entry has a payload of `length` bytes. */
+export function rewriteLength(length: number): number {
+  return recordLength(REWRITE_HEAD_BYTES + length);
 }
 
-/** Encodes the payload of a copy. `epochBelow` is the epoch of the entry below, 0 if unknown. */
-export function encodeCopy(epochBelow: number, payload: Uint8Array): Uint8Array {
-  const { bytes, view } = byteView(new Uint8Array(COPY_HEAD_BYTES + payload.length));
+/** Encodes the payload of a rewrite. `epochBelow` is the epoch of the entry below, 0 if unknown. */
+export function encodeRewrite(epochBelow: number, payload: Uint8Array): Uint8Array {
+  const { bytes, view } = byteView(new Uint8Array(REWRITE_HEAD_BYTES + payload.length));
   putSafe(view, 0, epochBelow);
-  bytes.set(payload, COPY_HEAD_BYTES);
+  bytes.set(payload, REWRITE_HEAD_BYTES);
   return bytes;
 }
 
-/** Epoch of the entry below a copy, from the copy's payload, which `isWellFormed`. */
-export function epochBelowCopy(payload: Uint8Array): number {
+/** Epoch of the entry below a rewrite, from the rewrite's payload, which `isWellFormed`. */
+export function epochBelowRewrite(payload: Uint8Array): number {
   return getSafe(byteView(payload).view, 0);
 }
 
-/** The entry's own payload in the payload of a copy, as a view. */
-export function copiedPayload(payload: Uint8Array): Uint8Array {
-  return payload.subarray(COPY_HEAD_BYTES);
+/** The entry's own payload in the payload of a rewrite, as a view. */
+export function rewrittenPayload(payload: Uint8Array): Uint8Array {
+  return payload.subarray(REWRITE_HEAD_BYTES);
 }
 
 const isText = (value: unknown): boolean => typeof value === 'string';
@@ -115,7 +115,7 @@ function isMeta(payload: Uint8Array): boolean {
 export function isWellFormed({ type, flags, index, epoch }: RecordHeader, payload: Uint8Array): boolean {
   if (!isCount(index) || !isCount(epoch)) return false;
   if (type === TYPE_ENTRY)
-    return index >= 1 && ((flags & FLAG_COPY) === 0 || payload.length >= COPY_HEAD_BYTES);
+    return index >= 1 && ((flags & FLAG_REWRITE) === 0 || payload.length >= REWRITE_HEAD_BYTES);
   if (type === TYPE_MARK)
     return decodeMark(payload).every(({ lastIndex, lastEpoch }) => isCount(lastIndex) && isCount(lastEpoch));
   return type !== TYPE_META || isMeta(payload);

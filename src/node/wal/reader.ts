@@ -7,10 +7,11 @@
  * INVARIANT: no byte is returned that did not pass both checksums and is not the entry that was asked for.
  */
 import { DiskError } from '../../common/disk/disk.ts';
-import { copiedPayload } from './payloads.ts';
+import type { WalEntry } from './contract.ts';
+import { rewrittenPayload } from './payloads.ts';
 import {
   byteView,
-  FLAG_COPY,
+  FLAG_REWRITE,
   getHeader,
   HEADER_BYTES,
   payloadAt,
@@ -20,7 +21,6 @@ import {
   TYPE_ENTRY,
 } from './record.ts';
 import type { SegmentFiles } from './segment-files.ts';
-import type { WalEntry } from './contract.ts';
 import type { PartitionLog } from './wal-index.ts';
 
 /** Foreign bytes between two entries that are read along rather than skipped. */
@@ -61,7 +61,7 @@ export function entryFrom(
   if (at + length > bytes.length) return length;
   if (!payloadIntact(bytes, at, header)) return null;
   const payload = payloadAt(bytes, at, header);
-  const own = (header.flags & FLAG_COPY) === 0 ? payload : copiedPayload(payload);
+  const own = (header.flags & FLAG_REWRITE) === 0 ? payload : rewrittenPayload(payload);
   return { index: place.index, epoch: place.epoch, payload: own.slice() };
 }
 
@@ -87,7 +87,7 @@ export class EntryReader {
         places.push({ index, epoch: log.epochAt(index), ...log.locate(index) });
       }
       this.#fetch(log.partition, places, bytesMax, (error, result) => {
-        // The head went meanwhile; the entry may have a copy.
+        // The head went meanwhile; the entry may have a rewrite.
         if (error?.code === 'ENOENT' && isMoved(log, places)) this.read(log, from, countMax, bytesMax, done);
         else done(error, result);
       });
@@ -164,7 +164,7 @@ function isMoved(log: PartitionLog, [first]: readonly Place[]): boolean {
 }
 
 /**
- * The bytes to read for `places[at]` and its neighbours. Copies lie in descending order, so it may begin
+ * The bytes to read for `places[at]` and its neighbours. Rewrites lie in descending order, so it may begin
  * before.
  */
 function windowFrom(

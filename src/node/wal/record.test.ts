@@ -4,14 +4,14 @@ import { meta } from '../../../test/support/wal-machine.ts';
 import { crc32c } from '../../common/crc32c.ts';
 import { decodeManifest, encodeManifest } from './manifest.ts';
 import {
-  copiedPayload,
-  copyLength,
   decodeMark,
   decodeMeta,
-  encodeCopy,
   encodeMark,
   encodeMeta,
-  epochBelowCopy,
+  encodeRewrite,
+  epochBelowRewrite,
+  rewriteLength,
+  rewrittenPayload,
 } from './payloads.ts';
 import {
   byteView,
@@ -144,9 +144,9 @@ describe('payloads, segment headers, manifest', () => {
     );
     fc.assert(
       fc.property(safe, fc.uint8Array({ maxLength: 50 }), (epochBelow, payload) => {
-        const copy = encodeCopy(epochBelow, payload);
-        expect(recordLength(copy.length)).toBe(copyLength(payload.length));
-        expect([epochBelowCopy(copy), ...copiedPayload(copy)]).toEqual([epochBelow, ...payload]);
+        const copy = encodeRewrite(epochBelow, payload);
+        expect(recordLength(copy.length)).toBe(rewriteLength(payload.length));
+        expect([epochBelowRewrite(copy), ...rewrittenPayload(copy)]).toEqual([epochBelow, ...payload]);
       }),
     );
     const voters = [{ id: 'ä', node: 'n1' }];

@@ -18,7 +18,7 @@
  * `previousLsn` is the lsn of the same partition's record before this one (0: none): what a recovery needs to
  * prove that a lost record was not this partition's. `durableLsn` is the last lsn whose fsync had returned
  * when this was written. MARK has partition 0xffffffff and the lsn of the record before it; it takes no lsn
- * of its own. An ENTRY with FLAG_COPY is an entry of the log once more, at a new place: it adds nothing, and
+ * of its own. An ENTRY with FLAG_REWRITE is an entry of the log once more, at a new place: it adds nothing, and
  * its payload is drawn in `payloads.ts`. A flag that is not known means that the record is not understood.
  */
 import { crc32c, crc32cBetween } from '../../common/crc32c.ts';
@@ -39,7 +39,7 @@ export const FLAG_RESET = 1;
 /**
  * ENTRY only: the log holds it already; this is its new place (DESIGN.md, "Entries that hold the head back").
  */
-export const FLAG_COPY = 2;
+export const FLAG_REWRITE = 2;
 
 const MAGIC = 0x52_57_4b_52;
 const TWO_32 = 2 ** 32;
@@ -49,7 +49,7 @@ export interface RecordHeader {
   readonly type: number;
   readonly flags: number;
   readonly partition: number;
-  /** ENTRY: its index, copy or not. TRUNCATE, META: the log's last index after it. */
+  /** ENTRY: its index, rewrite or not. TRUNCATE, META: the log's last index after it. */
   readonly index: number;
   /** ENTRY: its epoch. TRUNCATE, META: the epoch of the entry at `index`, 0 if unknown. */
   readonly epoch: number;

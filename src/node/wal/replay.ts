@@ -6,12 +6,12 @@
  * record of it, or a mark, names the very record before the gap as its last one; else it is damaged from
  * there on.
  * INVARIANT: only a whole new identity (META with RESET) ends damage.
- * INVARIANT: a copy changes neither what a log holds nor where it ends.
+ * INVARIANT: a rewrite changes neither what a log holds nor where it ends.
  */
-import { decodeMark, decodeMeta, epochBelowCopy, isWellFormed, type MarkLine } from './payloads.ts';
+import { decodeMark, decodeMeta, epochBelowRewrite, isWellFormed, type MarkLine } from './payloads.ts';
 import {
-  FLAG_COPY,
   FLAG_RESET,
+  FLAG_REWRITE,
   type RecordHeader,
   TYPE_DROP,
   TYPE_ENTRY,
@@ -23,7 +23,7 @@ import type { Piece } from './segment.ts';
 import { PartitionLog } from './wal-index.ts';
 
 /** The flags that each type may have. */
-const FLAGS: Readonly<Record<number, number>> = { [TYPE_ENTRY]: FLAG_COPY, [TYPE_META]: FLAG_RESET };
+const FLAGS: Readonly<Record<number, number>> = { [TYPE_ENTRY]: FLAG_REWRITE, [TYPE_META]: FLAG_RESET };
 
 /** A partition during replay. */
 export interface Track {
@@ -34,7 +34,7 @@ export interface Track {
   /** Its log begins before the first segment and no record has told yet where it stands. */
   unplaced: boolean;
   /**
-   * Where its last record was a copy: the segment that has it, and the index that the next one of the run
+   * Where its last record was a rewrite: the segment that has it, and the index that the next one of the run
    * has.
    */
   run: { readonly segment: number; readonly next: number } | null;
@@ -224,14 +224,14 @@ export class Replay {
     if (header.type === TYPE_META) this.#meta(track, header, payload, placement.segment);
     else if (header.type === TYPE_DROP) this.tracks.delete(header.partition);
     else if (track !== null) {
-      const isCopy = header.type === TYPE_ENTRY && (header.flags & FLAG_COPY) !== 0;
+      const isRewrite = header.type === TYPE_ENTRY && (header.flags & FLAG_REWRITE) !== 0;
       if (track.unplaced) {
-        // A run begins at the last entry, so that a copy tells, too, where the log ends.
-        track.log.reset(header.type === TYPE_ENTRY && !isCopy ? header.index - 1 : header.index, 0);
+        // A run begins at the last entry, so that a rewrite tells, too, where the log ends.
+        track.log.reset(header.type === TYPE_ENTRY && !isRewrite ? header.index - 1 : header.index, 0);
         track.unplaced = false;
       }
-      if (!isCopy) track.run = null;
-      if (isCopy) this.#copy(track, piece, placement.segment, offset);
+      if (!isRewrite) track.run = null;
+      if (isRewrite) this.#rewrite(track, piece, placement.segment, offset);
       else if (header.type === TYPE_ENTRY) this.#entry(track, header, placement.segment, offset);
       else if (header.type === TYPE_TRUNCATE) this.#truncate(track, header);
       else this.#damage(track, `a record of the unknown type ${header.type}`);
@@ -263,7 +263,7 @@ export class Replay {
     this.ends.delete(log.partition);
   }
 
-  #copy(track: Track, piece: Piece & { kind: 'record' }, segment: number, offset: number): void {
+  #rewrite(track: Track, piece: Piece & { kind: 'record' }, segment: number, offset: number): void {
     const { log, run } = track;
     const { header, payload } = piece;
     if (track.damage !== null) return;
@@ -275,7 +275,7 @@ export class Replay {
     }
     log.move(segment, header.index, header.epoch, offset);
     track.run = { segment, next: header.index - 1 };
-    const below = epochBelowCopy(payload);
+    const below = epochBelowRewrite(payload);
     if (below === 0) return;
     if (log.fits(header.index - 1, below)) log.noteBefore(header.index - 1, below);
     else this.#damage(track, `entry ${header.index - 1} is not of epoch ${below}, as a copy says`);

@@ -1,22 +1,23 @@
 /**
- * What holds the log's head back, and reading it so that it can be copied to the end: which partitions, in
+ * What holds the log's head back, and reading it so that it can be rewritten to the end: which partitions, in
  * which order, how much. Appends nothing itself and cuts nothing; the argument is in DESIGN.md, "Entries that
  * hold the head back".
  * INVARIANT: a run is handed over whole, in the event in which it was found complete: all that the disk has
  * of it, the rest being pending; and only if nothing was taken out of the log since it was read.
  * INVARIANT: the segment that is reached is not behind the first one that a partition without a run needs.
  */
-import { copyLength } from './payloads.ts';
-import type { EntryReader } from './reader.ts';
+
 import type { WalEntry } from './contract.ts';
+import { rewriteLength } from './payloads.ts';
+import type { EntryReader } from './reader.ts';
 import type { PartitionLog } from './wal-index.ts';
 
 /** Entries and bytes that one read asks for. */
 const READ_COUNT = 1024;
 const READ_BYTES = 1024 * 1024;
 
-/** What is to be copied, and how. */
-export interface HeadCopies {
+/** What is to be rewritten, and how. */
+export interface HeadRewrites {
   readonly logs: ReadonlyMap<number, PartitionLog>;
   /** Per partition, the lowest index that is needed. */
   readonly floors: ReadonlyMap<number, number>;
@@ -58,7 +59,7 @@ export function firstNeeded(
   return first;
 }
 
-function heldBack({ logs, floors, segment }: HeadCopies): Held[] {
+function heldBack({ logs, floors, segment }: HeadRewrites): Held[] {
   const held: Held[] = [];
   for (const [partition, floor] of floors) {
     const log = logs.get(partition);
@@ -72,7 +73,7 @@ function heldBack({ logs, floors, segment }: HeadCopies): Held[] {
 function pendingBytes(log: PartitionLog): number {
   let bytes = 0;
   for (let index = log.storedLast + 1; index <= log.lastIndex; index++) {
-    bytes += copyLength(log.pendingAt(index)?.payload.length ?? 0);
+    bytes += rewriteLength(log.pendingAt(index)?.payload.length ?? 0);
   }
   return bytes;
 }
@@ -94,7 +95,7 @@ function readRun(
   const step = (): void => {
     const next = from + stored.length;
     const left = log.lastIndex + 1 - next;
-    if (bytes + left * copyLength(0) > bytesMax) done(null);
+    if (bytes + left * rewriteLength(0) > bytesMax) done(null);
     else if (next > log.storedLast) {
       const all = bytes + pendingBytes(log);
       done(all > bytesMax ? null : { from, stored, bytes: all });
@@ -106,7 +107,7 @@ function readRun(
         }
         for (const entry of result.entries) {
           stored.push(entry);
-          bytes += copyLength(entry.payload.length);
+          bytes += rewriteLength(entry.payload.length);
         }
         step();
       });
@@ -120,9 +121,9 @@ function readRun(
  * is told the segment before which nothing is needed any more once the runs are durable; at once if nothing
  * holds the head back.
  */
-export function copyHeld(job: HeadCopies, reader: EntryReader, done: (reached: number) => void): void {
+export function rewriteHeld(job: HeadRewrites, reader: EntryReader, done: (reached: number) => void): void {
   const held = heldBack(job);
-  let copied = 0;
+  let rewritten = 0;
   const step = (at: number): void => {
     const one = held[at];
     if (one === undefined || !job.mayAppend()) {
@@ -135,13 +136,13 @@ export function copyHeld(job: HeadCopies, reader: EntryReader, done: (reached: n
       return;
     }
     const limit = at === 0 ? Math.max(job.callBytesMax, job.runBytesMax) : job.callBytesMax;
-    readRun(reader, one, Math.min(limit, job.bytesMax) - copied, (run) => {
+    readRun(reader, one, Math.min(limit, job.bytesMax) - rewritten, (run) => {
       if (run === null || !job.mayAppend()) {
         done(one.segment);
         return;
       }
       job.append(one.log, run.from, run.stored);
-      copied += run.bytes;
+      rewritten += run.bytes;
       step(at + 1);
     });
   };

@@ -4,12 +4,12 @@
  * not yet fsynced, and those in the group's own buffer. Used by the writer and by recovery; does no I/O.
  * INVARIANT: readable entries are [firstIndex, lastIndex] without a hole; the last `pending` of them are not
  * yet stored.
- * INVARIANT: epochs never fall with the index, and neither do segments: a run of copies begins at the last
+ * INVARIANT: epochs never fall with the index, and neither do segments: a run of rewrites begins at the last
  * entry.
  */
 import { assert } from '../../common/errors.ts';
-import type { MarkLine } from './payloads.ts';
 import type { ReplicaMeta } from './contract.ts';
+import type { MarkLine } from './payloads.ts';
 
 const CHUNK = 512;
 
@@ -73,7 +73,7 @@ export class OffsetList {
 }
 
 /**
- * An appended entry, or copy of one, whose group is not yet fsynced. `dead` once a later record has undone
+ * An appended entry, or rewrite of one, whose group is not yet fsynced. `dead` once a later record has undone
  * it.
  */
 export interface PendingEntry {
@@ -85,8 +85,8 @@ export interface PendingEntry {
   /** Place in the segment, known when the group is written. */
   offset: number;
   dead: boolean;
-  /** Of a copy: `PartitionLog.removals` when it was appended. Null: a new entry. */
-  readonly copiedAt: number | null;
+  /** Of a rewrite: `PartitionLog.removals` when it was appended. Null: a new entry. */
+  readonly rewrittenAt: number | null;
 }
 
 /** The log of one partition as the WAL knows it. */
@@ -99,7 +99,7 @@ export class PartitionLog {
   firstIndex = 1;
   lastIndex = 0;
   /**
-   * How often entries were taken out: what was read or copied before such a moment may not be this log's any
+   * How often entries were taken out: what was read or rewritten before such a moment may not be this log's any
    * more.
    */
   removals = 0;
@@ -154,10 +154,10 @@ export class PartitionLog {
     this.#pending.push(entry);
   }
 
-  /** The place of the oldest pending entry, or of the next copy, is final. */
+  /** The place of the oldest pending entry, or of the next rewrite, is final. */
   storePending(segment: number, entry: PendingEntry): void {
-    if (entry.copiedAt !== null) {
-      if (entry.copiedAt === this.removals) this.move(segment, entry.index, entry.epoch, entry.offset);
+    if (entry.rewrittenAt !== null) {
+      if (entry.rewrittenAt === this.removals) this.move(segment, entry.index, entry.epoch, entry.offset);
       return;
     }
     assert(this.#pending[this.#pendingFrom] === entry, 'pending entries are stored in order');
@@ -176,7 +176,7 @@ export class PartitionLog {
     this.#offsets.push(offset);
   }
 
-  /** Whether a copy of an entry can be one of this log's, or of the one just below the first. */
+  /** Whether a rewrite of an entry can be one of this log's, or of the one just below the first. */
   fits(index: number, epoch: number): boolean {
     if (index < 1 || index < this.firstIndex - 1 || index > this.lastIndex) return false;
     const known = this.epochAt(index);
@@ -185,7 +185,7 @@ export class PartitionLog {
 
   /**
    * Notes the new place of an entry that `fits`. Stored entries above it must lie in `segment` already:
-   * copies come from the last entry downwards.
+   * rewrites come from the last entry downwards.
    */
   move(segment: number, index: number, epoch: number, offset: number): void {
     assert(this.fits(index, epoch) && index <= Math.max(this.storedLast, this.firstIndex - 1), 'a copy fits');

@@ -1,21 +1,21 @@
 /**
  * Opens a node's WAL: recovery, then the writer on top of what it found. See DESIGN.md in this folder. The
  * pieces: `record`, `segment`, `manifest`, `payloads` (bytes), `replay`, `tail`, `recovery` (start), `group`,
- * `segment-files`, `space`, `reader`, `copies`, `writer` (running), `wal-index` (both), `dump` (for people).
+ * `segment-files`, `space`, `reader`, `rewrites`, `writer` (running), `wal-index` (both), `dump` (for people).
  */
 import { randomBytes } from 'node:crypto';
 import { type Disk, DiskError } from '../../common/disk/disk.ts';
 import {
   WAL_AHEAD_BYTES,
-  WAL_COPY_BYTES,
-  WAL_COPY_RUN_BYTES,
+  WAL_REWRITE_BYTES,
+  WAL_REWRITE_RUN_BYTES,
   WAL_SEGMENT_BYTES,
 } from '../../common/limits.ts';
+import type { RecoveredReplica, Wal, WalEntry, WalListener } from './contract.ts';
 import { entryFrom } from './reader.ts';
 import { segmentSeed } from './record.ts';
 import { type Recovered, recover } from './recovery.ts';
 import { segmentName } from './segment.ts';
-import type { RecoveredReplica, Wal, WalEntry, WalListener } from './contract.ts';
 import { WalWriter, type WriterOptions } from './writer.ts';
 
 /**
@@ -29,8 +29,8 @@ export const WAL_DEFAULTS: WriterOptions = {
   markIdleMs: 20,
   fullRetryMs: 500,
   aheadBytes: WAL_AHEAD_BYTES,
-  copyBytes: WAL_COPY_BYTES,
-  copyRunBytes: WAL_COPY_RUN_BYTES,
+  rewriteBytes: WAL_REWRITE_BYTES,
+  rewriteRunBytes: WAL_REWRITE_RUN_BYTES,
 };
 
 /** What `openWal` needs. */

@@ -7,13 +7,13 @@
  */
 import { type Disk, DiskError } from '../../common/disk/disk.ts';
 import { assert } from '../../common/errors.ts';
-import { copyHeld, firstNeeded } from './rewrites.ts';
+import type { ReplicaMeta, Wal, WalAppend, WalEntry, WalListener } from './contract.ts';
 import { Group, SlabPool } from './group.ts';
-import { encodeCopy, encodeMark, encodeMeta } from './payloads.ts';
+import { encodeMark, encodeMeta, encodeRewrite } from './payloads.ts';
 import { EntryReader } from './reader.ts';
 import {
-  FLAG_COPY,
   FLAG_RESET,
+  FLAG_REWRITE,
   NO_PARTITION,
   TYPE_DROP,
   TYPE_ENTRY,
@@ -22,10 +22,10 @@ import {
   TYPE_TRUNCATE,
 } from './record.ts';
 import type { Recovered } from './recovery.ts';
+import { firstNeeded, rewriteHeld } from './rewrites.ts';
 import { SEGMENT_HEADER_BYTES } from './segment.ts';
 import { SegmentFiles, type SegmentSizes } from './segment-files.ts';
 import { SpaceReserve } from './space.ts';
-import type { ReplicaMeta, Wal, WalAppend, WalEntry, WalListener } from './contract.ts';
 import { PartitionLog } from './wal-index.ts';
 
 /** Sizes in bytes, times in ms. */
@@ -33,9 +33,9 @@ export interface WriterOptions extends SegmentSizes {
   readonly reserveBytes: number;
   readonly markIdleMs: number;
   readonly fullRetryMs: number;
-  /** How much of what holds the head back one call of `truncateHead` copies, and its first run alone. */
-  readonly copyBytes: number;
-  readonly copyRunBytes: number;
+  /** How much of what holds the head back one call of `truncateHead` rewrites, and its first run alone. */
+  readonly rewriteBytes: number;
+  readonly rewriteRunBytes: number;
 }
 
 /** A head that goes once `lsn` is durable. */
@@ -70,8 +70,8 @@ export class WalWriter implements Wal {
   #markArmed = false;
   #full = false;
   #restoring = false;
-  /** What holds the head back is being read and copied. */
-  #copying = false;
+  /** What holds the head back is being read and rewritten. */
+  #rewriting = false;
   #headCut: HeadCut | null = null;
   #closing: ((error: DiskError | null) => void) | null = null;
   #failure: DiskError | null = null;
@@ -123,7 +123,7 @@ export class WalWriter implements Wal {
       const { index, epoch, payload } = record;
       log.extend(index, epoch);
       const copy = this.#building.add(TYPE_ENTRY, 0, partition, index, epoch, lsn, lastLsn, payload);
-      const entry = { log, index, epoch, payload: copy, offset: 0, dead: false, copiedAt: null };
+      const entry = { log, index, epoch, payload: copy, offset: 0, dead: false, rewrittenAt: null };
       log.addPending(entry);
       this.#building.entries.push(entry);
     } else if (record.type === 'truncate') {
@@ -159,23 +159,23 @@ export class WalWriter implements Wal {
 
   truncateHead(floors: ReadonlyMap<number, number>, keepBytes: number): void {
     // The next checkpoint asks again.
-    if (this.#copying || this.#headCut !== null || !this.#takesMore()) return;
+    if (this.#rewriting || this.#headCut !== null || !this.#takesMore()) return;
     const segment = this.#files.holding(keepBytes);
     if (segment <= this.#files.firstNumber) return;
-    this.#copying = true;
+    this.#rewriting = true;
     const job = {
       logs: this.#logs,
       floors,
       segment,
       bytesMax: this.#files.bytesBefore(segment) / 4,
-      callBytesMax: this.#options.copyBytes,
-      runBytesMax: this.#options.copyRunBytes,
+      callBytesMax: this.#options.rewriteBytes,
+      runBytesMax: this.#options.rewriteRunBytes,
       mayAppend: () => !this.#full && this.#takesMore(),
       append: (log: PartitionLog, from: number, stored: readonly WalEntry[]) =>
         this.#appendRun(log, from, stored),
     };
-    copyHeld(job, this.#reader, (reached) => {
-      this.#copying = false;
+    rewriteHeld(job, this.#reader, (reached) => {
+      this.#rewriting = false;
       if (this.#takesMore()) this.#planCut(reached, floors);
     });
   }
@@ -426,19 +426,27 @@ export class WalWriter implements Wal {
   }
 
   /**
-   * Copies the entries from the last one down to `from`; those on the disk are given, the rest is pending.
+   * Rewrites the entries from the last one down to `from`; those on the disk are given, the rest is pending.
    */
   #appendRun(log: PartitionLog, from: number, stored: readonly WalEntry[]): void {
-    const { partition, removals: copiedAt } = log;
+    const { partition, removals: rewrittenAt } = log;
     for (let index = log.lastIndex; index >= from; index--) {
       const entry = stored[index - from] ?? log.pendingAt(index);
       assert(entry?.index === index, `partition ${partition}: entry ${index} is there to be copied`);
       if (this.#building.empty) this.#beginGroup();
       const { epoch } = entry;
-      const payload = encodeCopy(log.epochAt(index - 1), entry.payload);
+      const payload = encodeRewrite(log.epochAt(index - 1), entry.payload);
       const lsn = this.#ownLsn();
-      this.#building.add(TYPE_ENTRY, FLAG_COPY, partition, index, epoch, lsn, log.lastLsn, payload);
-      this.#building.entries.push({ log, index, epoch, payload: NOTHING, offset: 0, dead: false, copiedAt });
+      this.#building.add(TYPE_ENTRY, FLAG_REWRITE, partition, index, epoch, lsn, log.lastLsn, payload);
+      this.#building.entries.push({
+        log,
+        index,
+        epoch,
+        payload: NOTHING,
+        offset: 0,
+        dead: false,
+        rewrittenAt,
+      });
       log.lastLsn = lsn;
     }
     this.flush();
@@ -467,7 +475,7 @@ export class WalWriter implements Wal {
     const cut = this.#headCut;
     if (cut === null || this.#durableLsn < cut.lsn) return;
     this.#headCut = null;
-    // A log that changed while it was copied may have kept its places.
+    // A log that changed while it was rewritten may have kept its places.
     const segment = firstNeeded(this.#logs, cut.floors, cut.segment);
     this.#guarded(() => {
       try {

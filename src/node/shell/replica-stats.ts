@@ -7,7 +7,7 @@ import type { ReplicaFigures } from '../../wire/protocol/index.ts';
 import { storeRange } from '../core/layout.ts';
 import type { Leadership } from '../core/leadership.ts';
 import type { Replica } from '../core/replica.ts';
-import type { LevelStore } from '../store/level-store.ts';
+import type { LevelStore } from '../store/index.ts';
 
 interface Seen {
   readonly bytes: number;
@@ -20,7 +20,7 @@ interface Seen {
 }
 
 /** Looks at the replicas of one node. */
-export class ReplicaWatch {
+export class ReplicaStats {
   readonly #store: Pick<LevelStore, 'sizeOf'>;
   readonly #replicas: () => Iterable<Replica>;
   readonly #sized: (replica: Replica, bytes: number) => void;

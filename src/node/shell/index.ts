@@ -1,0 +1,14 @@
+/** The I/O around the core: its directory, real time, streams, metrics. Nothing here decides about data. */
+export { ControllerLinks } from './controllers.ts';
+export { CoreRunner, type RunnerOutputs } from './core-runner.ts';
+export { DamageService } from './damage-service.ts';
+export { NodeDirectory, randomId } from './directory.ts';
+export { drain } from './drain.ts';
+export { NodeMetrics } from './node-metrics.ts';
+export { coreOptions, type NodeOptions } from './options.ts';
+export { PeerLinks } from './peers.ts';
+export { keepOpen, type Opening, type RunningNode } from './reopening.ts';
+export { ReplicaStats } from './replica-stats.ts';
+export { RequestStreams } from './request-streams.ts';
+export { adminService, hotOf, TopologyWatchers } from './services.ts';
+export type { NodeInside, NodeMemory, NodeSurroundings } from './surroundings.ts';
