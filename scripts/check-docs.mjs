@@ -1,7 +1,8 @@
 /**
  * Holds the documents to the repository: links resolve, files and tests that are named exist, command lines use commands
  * and flags that there are, numbers beside the name of a limit are that limit, and no text names a path of somebody's
- * machine. Reads sources only, so that it needs no build. Prints every breach; exits 1.
+ * machine. Holds all other files to the documents: the pages and headings that they refer to exist.
+ * Reads sources only, so that it needs no build. Prints every breach; exits 1.
  */
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
@@ -31,14 +32,18 @@ function eachProseLine(text, each) {
   }
 }
 
-/** The anchors of a document's headings, as GitHub makes them. */
+/** The anchor of a heading, as GitHub makes it. */
+function anchorOf(heading) {
+  const plain = heading.replace(/`|\[([^\]]*)\]\([^)]*\)/g, '$1').toLowerCase();
+  return plain.replace(/[^\p{L}\p{N} _-]/gu, '').replaceAll(' ', '-');
+}
+
+/** The anchors of a document's headings. */
 function anchors(file) {
   const found = new Set();
   eachProseLine(read(file), (line) => {
     const heading = /^#{1,6} (.*)$/.exec(line)?.[1];
-    if (heading === undefined) return;
-    const plain = heading.replace(/`|\[([^\]]*)\]\([^)]*\)/g, '$1').toLowerCase();
-    found.add(plain.replace(/[^\p{L}\p{N} _-]/gu, '').replaceAll(' ', '-'));
+    if (heading !== undefined) found.add(anchorOf(heading));
   });
   return found;
 }
@@ -56,7 +61,43 @@ function checkLinks(file, text) {
   });
 }
 
-const IN_REPOSITORY = /^(?:src|test|docs|deploy|scripts|proto|bin|bench|\.ci)\/[\w./-]*$/;
+const lineAt = (text, index) => text.slice(0, index).split('\n').length;
+
+/** Blanks the marks that begin lines of comments, so that a reference may run over the end of a line. */
+const withoutCommentMarks = (text) => text.replace(/^[ \t]*(?:\*|\/\/|#)/gm, ' ');
+
+/** A page, then perhaps `#anchor`, or headings in quotes behind a comma or an opening parenthesis. */
+const REFERENCE = /(?<![\w.:/-])([\w.:/-]*\w\.md)\b(?:#([\w-]+)|(?:,\s+|\s+\()("[^"]+"(?:,\s+"[^"]+")*))?/g;
+/** Pages of others: on the web, and LevelDB's descriptions of its formats. */
+const FOREIGN_PAGE = /^https?:|^doc\/(?:table|log)_format\.md$/;
+/** Where the root of the repository is once the package is installed. */
+const INSTALLED_ROOT = /^.*node_modules\/ringkeep\//;
+
+/** Pages that a file other than a document names exist, beside it or from the root, and have the headings named. */
+function checkReferences(file, text) {
+  for (const { 1: path, 2: anchor, 3: quoted = '', index } of text.matchAll(REFERENCE)) {
+    if (FOREIGN_PAGE.test(path)) continue;
+    const places = [join(dirname(file), path), join('.', path.replace(INSTALLED_ROOT, ''))];
+    const page = places.find((place) => documents.includes(place));
+    if (page === undefined) {
+      say(file, lineAt(text, index), `${path} does not exist`);
+      continue;
+    }
+    const headings = quoted.replace(/\s+/g, ' ').match(/"[^"]+"/g) ?? [];
+    for (const wanted of anchor ? [anchor] : headings.map(anchorOf)) {
+      if (!anchors(page).has(wanted)) say(file, lineAt(text, index), `${page} has no heading #${wanted}`);
+    }
+  }
+}
+
+/** No document has numbered sections or decisions, so a reference to one leads nowhere. */
+function checkNumberedReferences(file, text) {
+  for (const { 0: found, index } of text.matchAll(/DESIGN(?:\.md)?,?\s+section|[Dd]ecision\s+0\d{3}/g)) {
+    say(file, lineAt(text, index), `there is no "${found.replace(/\s+/g, ' ')}": name a page of docs/`);
+  }
+}
+
+const IN_REPOSITORY = /^(?:src|lab|test|docs|deploy|scripts|proto|bin|bench|\.ci)\/[\w./-]*$/;
 
 /** Paths in backticks exist; a title in quotes behind the path of a test, or of a list of mutants, is one of its titles. */
 function checkNamedFiles(file, text) {
@@ -155,7 +196,7 @@ function checkRetried() {
   }
 }
 
-/** Metrics named in full, and those in the tables of ARCHITECTURE.md, are registered somewhere. */
+/** Metrics that are named in full are registered somewhere. */
 function checkMetrics(file, text) {
   const sources = [
     'src/node/shell/node-metrics.ts',
@@ -174,9 +215,8 @@ function checkMetrics(file, text) {
 
 const OF_A_MACHINE = /(?<![\w.~}/-])\/(?:home|Users|root|work|workspace)\/[\w.-]+|[A-Z]:\\Users\\/;
 
-function checkMachinePaths(file) {
-  if (/\.(?:png|ico|tgz|bin|gz)$/.test(file)) return;
-  for (const [index, line] of read(file).split('\n').entries()) {
+function checkMachinePaths(file, text) {
+  for (const [index, line] of text.split('\n').entries()) {
     const found = OF_A_MACHINE.exec(line)?.[0];
     if (found !== undefined) say(file, index + 1, `${found} is a path of somebody's machine`);
   }
@@ -194,7 +234,12 @@ for (const file of files.filter((name) => /^deploy\/.*(?:yaml|service|Dockerfile
   checkCommandLines(file, read(file));
 }
 checkRetried();
-for (const file of files) if (file !== 'package-lock.json') checkMachinePaths(file);
+for (const file of files.filter((name) => !/^package-lock\.json$|\.(?:png|ico|tgz|bin|gz)$/.test(name))) {
+  const text = withoutCommentMarks(read(file));
+  checkMachinePaths(file, text);
+  checkNumberedReferences(file, text);
+  if (!documents.includes(file)) checkReferences(file, text);
+}
 
 for (const problem of problems) console.error(problem);
 console.error(

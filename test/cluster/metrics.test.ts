@@ -1,10 +1,10 @@
-/** The metrics that docs/ARCHITECTURE.md lists, beside those that a router and a node serve. */
+/** The metrics that docs/OPERATING.md lists, beside those that a router and a node serve. */
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { startCluster } from '../../src/testing/index.ts';
 
 it('metrics have the labels that are documented', async () => {
-  const page = readFileSync(new URL('../../docs/ARCHITECTURE.md', import.meta.url), 'utf8');
+  const page = readFileSync(new URL('../../docs/OPERATING.md', import.meta.url), 'utf8');
   await using cluster = await startCluster({ nodes: 1, metrics: true });
   await cluster.connect().put('a', 1);
   const served = new Set<string>();
