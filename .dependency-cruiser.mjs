@@ -37,17 +37,28 @@ const DIRECTIONS = {
 
   lab: {
     report: [],
+    check: ['report'],
+    chaos: ['check', 'report'],
+  },
+
+  'lab/chaos': {
+    cluster: [],
+    workload: [],
+    os: ['cluster'],
+    faults: ['os', 'cluster', 'workload'],
   },
 };
 
 /** A room is a folder with an `index.ts`, its door. */
-const ROOMS = ['src']
+const ROOMS = ['src', 'lab', 'bench']
   .flatMap((top) => readdirSync(top, { recursive: true }).map((file) => join(top, file)))
   .filter((file) => file.endsWith('/index.ts'))
   .map(dirname);
 
 const rules = [
   { name: 'no-circle', from: {}, to: { circular: true } },
+  { name: 'one-direction', from: { path: '^src/' }, to: { path: '^(lab|bench)/' } },
+  { name: 'one-direction', from: { path: '^lab/' }, to: { path: '^bench/' } },
   ...Object.entries(DIRECTIONS).flatMap(([parent, folders]) =>
     Object.entries(folders).map(([folder, below]) => ({
       name: 'one-direction',

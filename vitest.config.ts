@@ -1,8 +1,9 @@
 import { availableParallelism } from 'node:os';
 import { defineConfig } from 'vitest/config';
+import { FROM_SOURCE } from './test/support/from-source.ts';
 
 const WITHOUT_PROCESSES = [
-  '{src,bench}/**/*.test.ts',
+  '{src,lab,bench}/**/*.test.ts',
   'test/{sim,contract,fuzz}/**/*.test.ts',
   'test/mutants/list.test.ts',
 ];
@@ -31,8 +32,6 @@ export default defineConfig({
     teardownTimeout: 60_000,
     projects: [
       {
-        // bench/ imports src/ by `#src/`: see "imports" in package.json.
-        ssr: { resolve: { conditions: ['ringkeep-source'] } },
         test: {
           ...SIDE_BY_SIDE,
           name: 'unit',
@@ -102,6 +101,6 @@ export default defineConfig({
           sequence: { groupOrder: 4 },
         },
       },
-    ],
+    ].map((project) => ({ ...project, resolve: FROM_SOURCE })),
   },
 });

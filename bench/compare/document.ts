@@ -2,12 +2,12 @@
  * The result of a comparison as one JSON document, which is also what its tables are made of. Its shape is described in
  * docs/BENCHMARKS.md: fields are added, never renamed or removed while `format` stays the same. Latencies are in ms.
  */
-import type { Circumstances as Made } from '../program.ts';
+import type { Circumstances as Made } from '../study/runner.ts';
 import { type Spread, spreadOf, spreadText } from '../report/spread.ts';
 import { textTable } from '../report/table.ts';
 import { machineWarnings } from '../report/warnings.ts';
 import type { Machine } from '../servers/machine.ts';
-import type { Comparison, RoundFailure } from './course.ts';
+import type { Comparison, RoundFailure } from './measure.ts';
 import {
   type Figures,
   MEASUREMENTS,

@@ -3,12 +3,12 @@
  * in docs/BENCHMARKS.md: fields are added, never renamed or removed while `format` stays the same. A dimension that is measured
  * again replaces its former result; the others stay, each with what it was measured with.
  */
-import { formatNumber } from '#src/common/report/chart.ts';
-import type { Circumstances as Made } from '../program.ts';
+import { formatNumber } from '#lab/report/chart.ts';
+import type { Circumstances as Made } from '../study/runner.ts';
 import { textTable } from '../report/table.ts';
 import type { Machine } from '../servers/machine.ts';
-import type { Pace, Size } from '../session.ts';
-import type { PointFailure } from './course.ts';
+import type { Pace, Size } from '../study/testbed.ts';
+import type { PointFailure } from './measure.ts';
 import { DIMENSIONS, type Dimension } from './dimensions.ts';
 import { type Figures, type MeasuredPoint, OPERATIONS, type WorstStorage } from './figures.ts';
 import type { NodeMemory } from './memory.ts';

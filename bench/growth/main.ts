@@ -11,10 +11,10 @@ import { count } from '#src/cli/common-options.ts';
 import { EXIT, note, print } from '#src/cli/output.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { decimal, someOf } from '../options.ts';
-import { endWith, messageOf, noteCircumstances, withQuick, workIn } from '../program.ts';
+import { endWith, messageOf, noteCircumstances, withQuick, workIn } from '../study/runner.ts';
 import { describeMachine, findRoot } from '../servers/machine.ts';
-import { type Host, Session } from '../session.ts';
-import { growAlong } from './course.ts';
+import { type Host, Session } from '../study/testbed.ts';
+import { growAlong } from './measure.ts';
 import { BASE, DIMENSIONS, type Dimension, PARTS, type Part, pointsOf } from './dimensions.ts';
 import {
   type Circumstances,

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { createHistogram, recordMs } from '../load/histogram.ts';
 import type { RunResult } from '../report/run-result.ts';
-import type { Change, MovesPace, MovesResults, Phase } from './course.ts';
+import type { Change, MovesPace, MovesResults, Phase } from './measure.ts';
 import { createDocument, documentText } from './document.ts';
 import { chartOf, renderMoves } from './page.ts';
 

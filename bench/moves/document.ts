@@ -2,16 +2,16 @@
  * The results of the measurement of moves as one JSON document, which is also what its table and its page are made of. Its shape is
  * described in docs/BENCHMARKS.md: fields are added, never renamed or removed while `format` stays the same. Latencies in ms.
  */
-import { formatNumber } from '#src/common/report/chart.ts';
-import { formatBytes } from '#src/common/report/format.ts';
+import { formatNumber } from '#lab/report/chart.ts';
+import { formatBytes } from '#src/common/format.ts';
 import { curveOf, latencyOf } from '../load/histogram.ts';
-import type { Circumstances } from '../program.ts';
+import type { Circumstances } from '../study/runner.ts';
 import { mergeRuns, sumCounts } from '../report/document.ts';
 import { mergeFailures } from '../report/run-result.ts';
 import { textTable } from '../report/table.ts';
 import { machineWarnings } from '../report/warnings.ts';
 import type { Machine } from '../servers/machine.ts';
-import type { Change, MeasuredPhase, MovesPace, MovesResults, Phase } from './course.ts';
+import type { Change, MeasuredPhase, MovesPace, MovesResults, Phase } from './measure.ts';
 
 export const FORMAT = 1;
 

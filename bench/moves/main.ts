@@ -9,9 +9,9 @@ import { Command } from 'commander';
 import { count } from '#src/cli/common-options.ts';
 import { EXIT, note, print } from '#src/cli/output.ts';
 import { decimal } from '../options.ts';
-import { endWith, noteCircumstances, withQuick, workIn } from '../program.ts';
+import { endWith, noteCircumstances, withQuick, workIn } from '../study/runner.ts';
 import { describeMachine, findRoot } from '../servers/machine.ts';
-import { type MovesPace, measureMoves } from './course.ts';
+import { type MovesPace, measureMoves } from './measure.ts';
 import { createDocument, documentText } from './document.ts';
 import { renderMoves } from './page.ts';
 

@@ -1,6 +1,6 @@
 /** The measurement of moves as a page: the load before, while and after replicas move, and what was copied. */
-import type { Chart } from '#src/common/report/chart.ts';
-import { escapeHtml, renderPage } from '#src/common/report/page.ts';
+import type { Chart } from '#lab/report/chart.ts';
+import { escapeHtml, renderPage } from '#lab/report/page.ts';
 import { htmlFigure, htmlTable, machineHtml, madeHtml } from '../report/html.ts';
 import { COLUMNS, changeText, type MovesDocument, paceText, rowOf, verdictText } from './document.ts';
 

@@ -3,7 +3,7 @@
  * leader is paused. What is required of quorum reads then. No figures here, and nothing that runs.
  */
 import type { ReadLevel } from '#src/client/index.ts';
-import type { Pace, Size } from '../session.ts';
+import type { Pace, Size } from '../study/testbed.ts';
 
 /** In the order in which a round has them: the one that changes the leader is last. */
 export const CONDITIONS = ['healthy', 'full', 'slow', 'paused'] as const;

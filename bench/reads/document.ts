@@ -2,9 +2,9 @@
  * The results of reads as one JSON document, which is also what its tables and its page are made of. Its shape is described
  * in docs/BENCHMARKS.md: fields are added, never renamed or removed while `format` stays the same. Latencies are in ms.
  */
-import { formatNumber } from '#src/common/report/chart.ts';
+import { formatNumber } from '#lab/report/chart.ts';
 import { GAP_MS_MIN } from '../load/gaps.ts';
-import type { Circumstances } from '../program.ts';
+import type { Circumstances } from '../study/runner.ts';
 import { type Spread, spreadText } from '../report/spread.ts';
 import { textTable } from '../report/table.ts';
 import { machineWarnings } from '../report/warnings.ts';
@@ -20,7 +20,7 @@ import {
   SLOW,
   WAITED_MS_MIN,
 } from './conditions.ts';
-import type { Failure, ReadResults } from './course.ts';
+import type { Failure, ReadResults } from './measure.ts';
 import {
   type Cell,
   cellsOf,

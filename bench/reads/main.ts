@@ -12,10 +12,10 @@ import { EXIT, note, print } from '#src/cli/output.ts';
 import type { ReadLevel } from '#src/client/index.ts';
 import { READ_LEVELS } from '../load/target.ts';
 import { decimal, someOf } from '../options.ts';
-import { endWith, noteCircumstances, withQuick, workIn } from '../program.ts';
+import { endWith, noteCircumstances, withQuick, workIn } from '../study/runner.ts';
 import { describeMachine, findRoot } from '../servers/machine.ts';
 import type { ReadPace } from './conditions.ts';
-import { measureReads } from './course.ts';
+import { measureReads } from './measure.ts';
 import { createDocument, documentText, progressText } from './document.ts';
 import { renderReads } from './page.ts';
 

@@ -2,8 +2,8 @@
  * The read levels as a page: for every condition the figures as a table and the latencies by percentile; the reads of keys
  * with a pending write.
  */
-import type { Chart } from '#src/common/report/chart.ts';
-import { escapeHtml, renderPage } from '#src/common/report/page.ts';
+import type { Chart } from '#lab/report/chart.ts';
+import { escapeHtml, renderPage } from '#lab/report/page.ts';
 import { htmlFigure, htmlTable, machineHtml, madeHtml } from '../report/html.ts';
 import { type Condition, describeCondition, PENDING_KEYS } from './conditions.ts';
 import {

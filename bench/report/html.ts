@@ -1,9 +1,9 @@
 /**
  * Parts that the pages of measurements share: tables, charts, and what was measured with.
  */
-import { type Chart, drawChart, formatNumber } from '#src/common/report/chart.ts';
-import { escapeHtml } from '#src/common/report/page.ts';
-import type { Circumstances } from '../program.ts';
+import { type Chart, drawChart, formatNumber } from '#lab/report/chart.ts';
+import { escapeHtml } from '#lab/report/page.ts';
+import type { Circumstances } from '../study/runner.ts';
 import type { Machine } from '../servers/machine.ts';
 
 /** Returns a table of figures. */

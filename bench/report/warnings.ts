@@ -2,7 +2,7 @@
  * Reasons to doubt a figure: what limited it may have been the client, the disk may be none, reads may have found nothing.
  */
 import type { ClusterFacts } from '../experiment.ts';
-import type { Circumstances } from '../program.ts';
+import type { Circumstances } from '../study/runner.ts';
 import type { Machine } from '../servers/machine.ts';
 import type { Settings } from '../settings.ts';
 import type { ShownRun, ShownStep } from './document.ts';

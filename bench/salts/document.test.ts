@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { createHistogram, recordMs } from '../load/histogram.ts';
 import type { RunResult } from '../report/run-result.ts';
-import type { MeasuredLoad, NodeShare, SaltsPace, Window } from './course.ts';
+import type { MeasuredLoad, NodeShare, SaltsPace, Window } from './measure.ts';
 import { createDocument, documentText, gainTexts, variationOf } from './document.ts';
 import { chartOf, renderSalts } from './page.ts';
 

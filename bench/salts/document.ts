@@ -2,15 +2,15 @@
  * The results of the measurement of salts as one JSON document, which is also what its tables and its page are made of. Its shape is
  * described in docs/BENCHMARKS.md: fields are added, never renamed or removed while `format` stays the same. Latencies in ms.
  */
-import { formatNumber } from '#src/common/report/chart.ts';
+import { formatNumber } from '#lab/report/chart.ts';
 import { curveOf, latencyOf } from '../load/histogram.ts';
-import type { Circumstances } from '../program.ts';
+import type { Circumstances } from '../study/runner.ts';
 import { mergeRuns, sumCounts } from '../report/document.ts';
 import { mergeFailures } from '../report/run-result.ts';
 import { textTable } from '../report/table.ts';
 import { machineWarnings } from '../report/warnings.ts';
 import type { Machine } from '../servers/machine.ts';
-import type { MeasuredLoad, MeasuredWrites, NodeShare, SaltsPace, SaltsResults } from './course.ts';
+import type { MeasuredLoad, MeasuredWrites, NodeShare, SaltsPace, SaltsResults } from './measure.ts';
 
 export const FORMAT = 1;
 

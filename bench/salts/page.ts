@@ -1,6 +1,6 @@
 /** The measurement of salts as a page: hot keys with and without copies, and what the nodes have done meanwhile. */
-import type { Chart } from '#src/common/report/chart.ts';
-import { escapeHtml, renderPage } from '#src/common/report/page.ts';
+import type { Chart } from '#lab/report/chart.ts';
+import { escapeHtml, renderPage } from '#lab/report/page.ts';
 import { htmlFigure, htmlTable, machineHtml, madeHtml } from '../report/html.ts';
 import {
   COLUMNS,

@@ -23,6 +23,11 @@ function quick(names: string, load: CommandRow['load']): CommandRow {
   return { names: names.split(' '), load, isQuick: true };
 }
 
+/** Loads a command of lab/ or bench/. They build on src/ and are compiled after it, so the compiler is not shown the way there. */
+function outside(module: string, name: string): CommandRow['load'] {
+  return async () => (await import(module))[name];
+}
+
 // biome-ignore format: a row a line
 export const COMMANDS: readonly CommandRow[] = [
   plain('up', async () => (await import('./up/command.ts')).addUpCommand),
@@ -46,9 +51,9 @@ export const COMMANDS: readonly CommandRow[] = [
   plain('import', async () => (await import('./import/command.ts')).addImportCommand),
   plain('export', async () => (await import('./export.ts')).addExportCommand),
   plain('waldump', async () => (await import('./waldump.ts')).addWaldumpCommand),
-  plain('chaos', async () => (await import('./chaos.ts')).addChaosCommand),
-  plain('check-history', async () => (await import('./check-history.ts')).addCheckHistoryCommand),
-  plain('bench', async () => (await import('./bench.ts')).addBenchCommand),
+  plain('chaos', outside('#lab/chaos/command.ts', 'addChaosCommand')),
+  plain('check-history', outside('#lab/check/command.ts', 'addCheckHistoryCommand')),
+  plain('bench', outside('#bench/main.ts', 'addBenchCommand')),
   plain('completion', async () => (await import('./completion/command.ts')).addCompletionCommand),
 ];
 

@@ -2,8 +2,7 @@
 import { tmpdir } from 'node:os';
 import { Command } from 'commander';
 import { afterEach, expect, it, vi } from 'vitest';
-import { addChaosCommand } from './chaos.ts';
-import { addCheckHistoryCommand } from './check-history.ts';
+import { rowsFor } from './commands.ts';
 import { addNodeCommand } from './service-commands.ts';
 
 afterEach(() => void vi.restoreAllMocks());
@@ -17,7 +16,7 @@ it.each([
 ])('refuses %j', async (args, text) => {
   const written = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
   const [program, done] = [new Command(), vi.fn()];
-  for (const add of [addChaosCommand, addCheckHistoryCommand]) add(program, done);
+  for (const { load } of rowsFor(args)) await (await load())(program, done);
   await program.parseAsync(args, { from: 'user' });
   expect(written.mock.calls).toEqual([[expect.stringContaining(text)]]);
   expect(done).toHaveBeenCalledWith(2);

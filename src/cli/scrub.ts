@@ -7,7 +7,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { RingkeepError } from '../common/errors.ts';
-import { formatBytes } from '../common/report/format.ts';
+import { formatBytes } from '../common/format.ts';
 import { quorumSize, type Replica } from '../common/topology.ts';
 import { grpcConnector } from '../wire/dial/index.ts';
 import {

@@ -2,7 +2,7 @@
  * What commands show of moves: figures and texts of what the controller tells. Nothing here asks anybody.
  * The JSON is a contract for scripts: fields are added, never renamed or removed.
  */
-import { formatBytes } from '../common/report/format.ts';
+import { formatBytes } from '../common/format.ts';
 import { MOVE_SETTINGS, type MoveSettings } from '../common/topology.ts';
 import type { Move, MovesReply, OverfullNode, StuckVoter } from '../wire/protocol/index.ts';
 

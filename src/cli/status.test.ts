@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { formatBytes } from '../common/report/format.ts';
+import { formatBytes } from '../common/format.ts';
 import { storageFigures } from '../node/storage-figures.ts';
 import type { StatusReply } from '../wire/protocol/admin-messages.ts';
 import type { ReplicaReport } from '../wire/protocol/messages.ts';

@@ -5,7 +5,7 @@
  */
 import type { Command } from 'commander';
 import { RingkeepError } from '../common/errors.ts';
-import { formatBytes } from '../common/report/format.ts';
+import { formatBytes } from '../common/format.ts';
 import type { NodeRecord, PartitionRecord, Topology } from '../common/topology.ts';
 import { SLOW_BATCH_MS, type StorageFigures } from '../node/storage-figures.ts';
 import type { RouterFigures } from '../router/index.ts';

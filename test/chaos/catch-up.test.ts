@@ -4,7 +4,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
-import { equalReplicas } from '../../src/chaos/equal.ts';
+import { equalReplicas } from '../../lab/chaos/compare-replicas.ts';
 import { connect } from '../../src/client/index.ts';
 import { eventually, startCluster } from '../support/processes.ts';
 

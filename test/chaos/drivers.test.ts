@@ -3,8 +3,8 @@
  * from, and breaks nothing: one run in which each comes once, alone, and one in which several are on at once.
  */
 import { expect, it } from 'vitest';
-import { DRIVERS } from '../../src/chaos/drivers.ts';
-import type { ChaosSummary } from '../../src/chaos/summary.ts';
+import { DRIVERS } from '../../lab/chaos/faults/drivers.ts';
+import type { ChaosSummary } from '../../lab/chaos/summary.ts';
 import { runCommand } from '../support/command.ts';
 
 it('each fault takes effect, and no guarantee is broken', { timeout: 1_900_000 }, async () => {

@@ -3,7 +3,7 @@
  * most. The machine must not be busy with anything else.
  */
 import { expect, it } from 'vitest';
-import type { ChaosSummary } from '../../src/chaos/summary.ts';
+import type { ChaosSummary } from '../../lab/chaos/summary.ts';
 import { runCommand } from '../support/command.ts';
 
 const SPLITS = 12;

@@ -3,7 +3,7 @@
  * killed, paused and cut off: every move comes to its end, and the guarantees hold.
  */
 import { describe, expect, it } from 'vitest';
-import type { ChaosSummary } from '../../src/chaos/summary.ts';
+import type { ChaosSummary } from '../../lab/chaos/summary.ts';
 import { runCommand } from '../support/command.ts';
 
 const TIMEOUT_MS = 420_000;

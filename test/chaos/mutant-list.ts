@@ -2,7 +2,7 @@
  * Deliberate bugs that a run of `ringkeep chaos` must catch: one for each line of its report, taken from test/mutants/.
  * They are in what is tested, nodes, router and client, and not in what tests it.
  */
-import type { Guarantee } from '../../src/chaos/workload/workbench.ts';
+import type { Guarantee } from '../../lab/chaos/workload/workbench.ts';
 import { theOne } from '../mutants/edits.ts';
 import { MUTANTS } from '../mutants/list.ts';
 import type { Bug } from '../mutants/mutant.ts';

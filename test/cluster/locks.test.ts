@@ -6,7 +6,7 @@ import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { expect, it, onTestFinished } from 'vitest';
-import { checkHistory } from '../../src/check/check.ts';
+import { checkHistory } from '../../lab/check/check.ts';
 import {
   connect,
   type Fence,

@@ -3,7 +3,7 @@
  * linearizable; deduplication goes by log time, which never goes back.
  */
 import { expect } from 'vitest';
-import { CLOCK_FAULTS, clockOffsetMs } from '../../src/chaos/faults/clocks.ts';
+import { CLOCK_FAULTS, clockOffsetMs } from '../../lab/chaos/faults/clocks.ts';
 import { itIf, passThrough, underLoad } from '../support/faults.ts';
 import { startCluster } from '../support/processes.ts';
 import { expectEqualReplicas } from '../support/replicas.ts';

@@ -1,9 +1,9 @@
 /**
- * The fault `rolling-upgrade` of src/chaos/faults/upgrades.ts: all processes go to the protocol version before and back, one after the
+ * The fault `rolling-upgrade` of lab/chaos/faults/upgrades.ts: all processes go to the protocol version before and back, one after the
  * other, under load at all three acknowledgement levels, and wherever it is broken off, every process ends up at the present version.
  */
 import { expect, it, onTestFinished } from 'vitest';
-import { UPGRADE_FAULTS } from '../../src/chaos/faults/upgrades.ts';
+import { UPGRADE_FAULTS } from '../../lab/chaos/faults/upgrades.ts';
 import type { ShownScrubs } from '../../src/cli/scrub.ts';
 import { connect } from '../../src/client/index.ts';
 import { PROTOCOL_MAX } from '../../src/common/limits.ts';

@@ -4,7 +4,7 @@
  */
 import { readFile } from 'node:fs/promises';
 import { expect } from 'vitest';
-import { LIMIT_FAULTS } from '../../src/chaos/faults/limits.ts';
+import { LIMIT_FAULTS } from '../../lab/chaos/faults/limits.ts';
 import { itIf, passThrough, underLoad } from '../support/faults.ts';
 import { startCluster } from '../support/processes.ts';
 import { expectEqualReplicas } from '../support/replicas.ts';

@@ -2,8 +2,8 @@
 import { execFileSync } from 'node:child_process';
 import * as fs from 'node:fs';
 import { dirname, join } from 'node:path';
-import { pick } from '../../src/chaos/fault.ts';
-import { bitIn, TABLE_PARTS } from '../../src/chaos/table-parts.ts';
+import { pick } from '../../lab/chaos/faults/fault.ts';
+import { bitIn, TABLE_PARTS } from '../../lab/chaos/faults/table-parts.ts';
 import type { Random } from '../../src/common/random.ts';
 
 const PAGE = 4096;

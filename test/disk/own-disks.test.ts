@@ -3,8 +3,8 @@
  * once. Under load; nothing that was acknowledged at quorum is lost.
  */
 import { afterEach, expect } from 'vitest';
-import { fullDiskFault, powerCutFaults } from '../../src/chaos/faults/own-disks.ts';
-import { MemoryDisk, missingMemoryDisk, missingPowerDisk, PowerDisk } from '../../src/chaos/mounts.ts';
+import { fullDiskFault, powerCutFaults } from '../../lab/chaos/faults/own-disks.ts';
+import { MemoryDisk, missingMemoryDisk, missingPowerDisk, PowerDisk } from '../../lab/chaos/os/mounts.ts';
 import { connect } from '../../src/client/index.ts';
 import { itIf, passThrough, underLoad } from '../support/faults.ts';
 import { keysOf } from '../support/load.ts';

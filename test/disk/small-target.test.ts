@@ -7,7 +7,7 @@ import { randomBytes } from 'node:crypto';
 import { rm, statfs, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, expect } from 'vitest';
-import { MemoryDisk, missingMemoryDisk } from '../../src/chaos/mounts.ts';
+import { MemoryDisk, missingMemoryDisk } from '../../lab/chaos/os/mounts.ts';
 import { connect } from '../../src/client/index.ts';
 import { COPY_RESERVES, DISK_RESERVE_BYTES } from '../../src/common/limits.ts';
 import { itIf, underLoad } from '../support/faults.ts';

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
-import type { CheckReport } from '../../src/check/check.ts';
+import type { CheckReport } from '../../lab/check/check.ts';
 import type { HistoryEvent } from '../../src/common/history.ts';
 import { createRandom } from '../../src/common/random.ts';
 import { toJson } from '../../src/common/text.ts';

@@ -1,6 +1,6 @@
 /** History files as `check-history` reads them, and the check of what was read, as far as a few steps go. */
-import { readHistory } from '../../src/check/history-file.ts';
-import { checkKey } from '../../src/check/key-check.ts';
+import { readHistory } from '../../lab/check/history-file.ts';
+import { checkKey } from '../../lab/check/key-check.ts';
 import type { HistoryEvent } from '../../src/common/history.ts';
 import { createRandom } from '../../src/common/random.ts';
 import { toJson } from '../../src/common/text.ts';

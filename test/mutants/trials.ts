@@ -3,6 +3,7 @@
  * Tells what has failed; whether that is as it should be is up to mutants.test.ts.
  * INVARIANT: a mutant that cannot be loaded, or trips over a name that is no more, throws: that is no catch.
  */
+import { FROM_SOURCE } from '../support/from-source.ts';
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -60,6 +61,7 @@ export class UnitTrials {
       setupFiles: [join(import.meta.dirname, 'fixed-seed.ts')],
     },
     {
+      resolve: FROM_SOURCE,
       plugins: [
         { name: 'mutation', enforce: 'pre', transform: (code, id) => mutate(code, id, this.#splices) },
       ],

@@ -4,8 +4,8 @@
  */
 import { randomBytes } from 'node:crypto';
 import { afterEach, expect } from 'vitest';
-import { kernelLinkFaults } from '../../src/chaos/faults/kernel-links.ts';
-import { Namespaces } from '../../src/chaos/namespaces.ts';
+import { kernelLinkFaults } from '../../lab/chaos/faults/kernel-links.ts';
+import { Namespaces } from '../../lab/chaos/os/namespaces.ts';
 import { connect } from '../../src/client/index.ts';
 import { LINEARIZABLE_GET } from '../../src/wire/protocol/reads.ts';
 import { itIf, passThrough, underLoad } from '../support/faults.ts';

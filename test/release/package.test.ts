@@ -34,6 +34,7 @@ describe('the packed package', () => {
       ...['dist/cli/main.js', 'dist/client/index.js', 'dist/client/index.d.ts', 'proto/ringkeep.proto'],
       ...['dist/keyv/index.js', 'dist/keyv/index.d.ts', 'dist/package/LICENSES.txt'],
       ...['dist/bench/main.js', 'dist/bench/load/client-process.js', 'docs/BENCHMARKS.md'],
+      ...['dist/lab/chaos/command.js', 'dist/lab/chaos/faults/abusive-client.js', 'dist/lab/check/worker.js'],
       ...['docs/GUARANTEES.md', 'docs/ERRORS.md', 'deploy/Dockerfile', 'deploy/healthcheck.mjs'],
       'docs/reference/index.html',
     ];

@@ -3,7 +3,7 @@
  * up because it had to wait. The rate is to the chunk as the least rate that can be set is to chunks in production.
  */
 import { expect, it } from 'vitest';
-import { rawRequest } from '../../src/chaos/requests.ts';
+import { rawRequest } from '../../lab/chaos/workload/raw-request.ts';
 import { partitionOf } from '../../src/common/hash.ts';
 import { MOVE_BYTES_MIN, SNAPSHOT_CHUNK_BYTES } from '../../src/common/limits.ts';
 import { Cluster, drawShape } from './cluster.ts';

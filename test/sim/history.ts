@@ -3,8 +3,8 @@
  * ships (src/check). It knows nothing of logs, so it finds what the ghost and the cluster might be wrong about alike.
  * INVARIANT: bounded by steps, never by time, so that a seed always ends in the same way.
  */
-import { checkKey, type KeyReport } from '../../src/check/key-check.ts';
-import { SEARCH_LIMITS } from '../../src/check/search.ts';
+import { checkKey, type KeyReport } from '../../lab/check/key-check.ts';
+import { SEARCH_LIMITS } from '../../lab/check/search.ts';
 import { historyCondition } from '../../src/client/history.ts';
 import type { HistoryEvent } from '../../src/common/history.ts';
 import { toJson } from '../../src/common/text.ts';

@@ -1,6 +1,6 @@
 /** Clusters of `ringkeep/testing` as the tests here use them: three nodes, asked as an operator would. Real processes are processes.ts. */
 import { onTestFinished } from 'vitest';
-import { ledBy } from '../../src/chaos/cluster.ts';
+import { ledBy } from '../../lab/chaos/cluster/process-cluster.ts';
 import type { Topology } from '../../src/common/topology.ts';
 import {
   type ClusterOptions,
@@ -12,7 +12,7 @@ import { grpcConnector } from '../../src/wire/dial/connections.ts';
 import { makeHello } from '../../src/wire/protocol/handshake.ts';
 import { type CommandResult, runCommand } from './command.ts';
 
-export { eventually } from '../../src/chaos/process.ts';
+export { eventually } from '../../lab/chaos/cluster/process.ts';
 export { ledBy, type TestCluster };
 
 export interface OperatedCluster extends TestCluster {

@@ -4,8 +4,8 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import type { ProcessCluster } from '../../src/chaos/cluster.ts';
-import type { ActiveFault, FaultDriver } from '../../src/chaos/fault.ts';
+import type { ProcessCluster } from '../../lab/chaos/cluster/process-cluster.ts';
+import type { ActiveFault, FaultDriver } from '../../lab/chaos/faults/fault.ts';
 import { createRandom } from '../../src/common/random.ts';
 import { Load, type LoadOptions } from './load.ts';
 

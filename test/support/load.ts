@@ -13,7 +13,7 @@
  * for none of this before they are committed, so they are only asked for at the end, and only where none may be lost.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import { checkHistory } from '../../src/check/check.ts';
+import { checkHistory } from '../../lab/check/check.ts';
 import {
   type Ack,
   connect,

@@ -6,7 +6,7 @@
  * Every operation is recorded, and the linearizability checker judges the history at the end.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import { checkHistory } from '../../src/check/check.ts';
+import { checkHistory } from '../../lab/check/check.ts';
 import { type BatchOperation, connect, type RingkeepClient } from '../../src/client/index.ts';
 import { RingkeepError } from '../../src/common/errors.ts';
 import type { HistoryEvent } from '../../src/common/history.ts';

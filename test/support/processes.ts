@@ -1,12 +1,12 @@
 /**
  * Clusters of real processes for tests: stopped after each test, their logs printed if it fails. What they are is
- * src/chaos/cluster.ts.
+ * lab/chaos/cluster/process-cluster.ts.
  */
 import { afterAll, afterEach } from 'vitest';
-import { type ClusterShape, type ProcessCluster, prepareProcesses } from '../../src/chaos/cluster.ts';
+import { type ClusterShape, type ProcessCluster, prepareProcesses } from '../../lab/chaos/cluster/process-cluster.ts';
 
-export { ledBy, type ProcessCluster } from '../../src/chaos/cluster.ts';
-export { ClusterProcess, eventually, freePort, HEALTHY_MS } from '../../src/chaos/process.ts';
+export { ledBy, type ProcessCluster } from '../../lab/chaos/cluster/process-cluster.ts';
+export { ClusterProcess, eventually, freePort, HEALTHY_MS } from '../../lab/chaos/cluster/process.ts';
 
 const clusters = new Set<ProcessCluster>();
 

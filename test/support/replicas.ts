@@ -1,6 +1,6 @@
 /** Compares what the nodes of a cluster hold, by the hashes of their rows. */
 import { expect } from 'vitest';
-import { equalReplicas } from '../../src/chaos/equal.ts';
+import { equalReplicas } from '../../lab/chaos/compare-replicas.ts';
 import { HEALTHY_MS, type ProcessCluster } from './processes.ts';
 
 /**

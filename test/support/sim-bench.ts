@@ -1,7 +1,7 @@
 /** A small simulated cluster in calm, one partition on three nodes, that is asked node by node: for tests of one rule at a time. */
 
 import { expect } from 'vitest';
-import { rawRequest } from '../../src/chaos/requests.ts';
+import { rawRequest } from '../../lab/chaos/workload/raw-request.ts';
 import type { GetOperation, Reply, Request } from '../../src/wire/protocol/messages.ts';
 import { LINEARIZABLE_GET } from '../../src/wire/protocol/reads.ts';
 import { Cluster, drawShape } from '../sim/cluster.ts';

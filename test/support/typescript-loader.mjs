@@ -31,6 +31,11 @@ export function initialize(shared) {
   met = shared;
 }
 
+/** Node's resolve hook: `#src/` and `#lab/` are the sources, never the build ("imports" in package.json), so each class is there once. */
+export function resolve(specifier, context, next) {
+  return next(specifier, { ...context, conditions: [...context.conditions, 'ringkeep-source'] });
+}
+
 /** Node's load hook: transpiles `.ts` files one by one. */
 export async function load(url, context, next) {
   if (!url.endsWith('.ts')) return next(url, context);

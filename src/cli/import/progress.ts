@@ -1,7 +1,7 @@
 /**
  * A progress line on stderr, for a terminal only; silent everywhere else, so that logs of scripts stay readable.
  */
-import { formatBytes } from '../../common/report/format.ts';
+import { formatBytes } from '../../common/format.ts';
 import { showLine } from '../output.ts';
 
 const BAR_CELLS = 24;

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { rawRequest } from '../../chaos/requests.ts';
+import { rawRequest } from '../../../lab/chaos/workload/raw-request.ts';
 import { LINEARIZABLE_GET } from '../../wire/protocol/reads.ts';
 import { HALF_LIFE_MS, HotKeys } from './hot-keys.ts';
 

@@ -1,0 +1,30 @@
+/** Every kind of fault that a run can inject without privileges, in the order in which they are listed; by what clusters. */
+import type { FaultDriver } from './fault.ts';
+import { CLIENT_FAULTS } from './clients.ts';
+import { CLOCK_FAULTS } from './clocks.ts';
+import { DIRECTORY_FAULTS } from './directories.ts';
+import { DISK_CALL_FAULTS } from './disk-calls.ts';
+import { LIMIT_FAULTS } from './limits.ts';
+import { MEMBER_FAULTS } from './members.ts';
+import { PROCESS_FAULTS } from './processes.ts';
+import { RUNNING_PROCESS_FAULTS, type RunningDriver } from './running-processes.ts';
+import { SLOW_LINKS } from './slow-links.ts';
+import { SPLITS } from './splits.ts';
+import { UPGRADE_FAULTS } from './upgrades.ts';
+
+/** All of them, in a cluster of the run's own. */
+export const DRIVERS: readonly FaultDriver[] = [
+  ...SPLITS,
+  ...SLOW_LINKS,
+  ...PROCESS_FAULTS,
+  ...UPGRADE_FAULTS,
+  ...DIRECTORY_FAULTS,
+  ...CLIENT_FAULTS,
+  ...DISK_CALL_FAULTS,
+  ...CLOCK_FAULTS,
+  ...LIMIT_FAULTS,
+  ...MEMBER_FAULTS,
+];
+
+/** Those that can be made in a cluster that runs already and belongs to somebody else. Each is among the others by its name. */
+export const RUNNING_DRIVERS: readonly RunningDriver[] = [...RUNNING_PROCESS_FAULTS, ...CLIENT_FAULTS];

@@ -1,0 +1,62 @@
+import { describe, expect, it } from 'vitest';
+import { del, get, put, watched } from '../../test/support/histories.ts';
+import type { HistoryEvent } from '#src/common/history.ts';
+import { checkHistory } from './check.ts';
+
+async function reasonOf(events: readonly HistoryEvent[]): Promise<string | null> {
+  const { keys } = await checkHistory(events);
+  const illegal = keys[0]!.illegal ?? null;
+  // What proves it proves it again.
+  if (illegal !== null) expect((await checkHistory(illegal.events)).result).toBe('illegal');
+  return illegal?.reason ?? null;
+}
+
+/** Three writes: a at 3, gone at 5, b at 8. */
+const WRITES = [
+  put('w', 'a', [0, 10], { version: 3 }),
+  del('w', [20, 30], { version: 5 }),
+  put('w', 'b', [40, 50], { version: 8 }),
+];
+
+describe('what watches have told', () => {
+  it('may be every write, once and in order, also before its acknowledgement, or from some time on', async () => {
+    const all = [
+      ...[watched('w/1', 'a', 3, 5), watched('w/1', null, 5, 31), watched('w/1', 'b', 8, 45)],
+      ...[watched('v/1', null, 5, 60), watched('v/1', 'b', 8, 61)],
+    ];
+    expect(await reasonOf([...WRITES, ...all])).toBeNull();
+    // Another time to live has a version, and no value.
+    const touch = { ...del('w', [65, 66], { version: 9 }), op: 'touch' } as const;
+    const touched = [touch, watched('w/1', undefined, 9, 70), get('w', 'b', [80, 90], 9)];
+    expect(await reasonOf([...WRITES, ...all, ...touched])).toBeNull();
+  });
+
+  it.each<[string, HistoryEvent[], string]>([
+    [
+      'out of order',
+      [watched('w/1', 'b', 8, 60), watched('w/1', null, 5, 61)],
+      'w/1 was told version 5 after 8',
+    ],
+    ['twice', [watched('w/1', 'b', 8, 60), watched('w/1', 'b', 8, 61)], 'w/1 was told version 8 after 8'],
+    [
+      'with a gap',
+      [watched('w/1', 'a', 3, 60), watched('w/1', 'b', 8, 61)],
+      'w/1 was not told version 5, which was acknowledged',
+    ],
+    ['with another value', [watched('w/1', 'a', 8, 60)], 'w/1 was told version 8 otherwise than w'],
+    ['with a value of nobody', [watched('w/1', 'c', 9, 60)], 'w/1 was told a value that nobody had written'],
+    ['before it was written', [watched('w/1', 'b', 9, 39)], 'w/1 was told a value that nobody had written'],
+    [
+      'though it was refused',
+      [put('w', 'c', [55, 56], { result: 'not_applied' }), watched('w/1', 'c', 9, 60)],
+      'w/1 was told a value whose put was told not_applied',
+    ],
+    [
+      'before it could be read',
+      [watched('w/1', 'b', 8, 60), get('r', 'a', [61, 62], 3)],
+      'r comes to version 3 after w/1 was told version 8',
+    ],
+  ])('is not told %s', async (_, events, reason) => {
+    expect(await reasonOf([...WRITES, ...events])).toBe(reason);
+  });
+});

@@ -1,0 +1,161 @@
+/**
+ * What watches have told of one key, held against its operations: every committed write once, in order, and none that is not. No order has to be
+ * searched for, since changes name the versions of their writes.
+ * INVARIANT: nothing is held against a watch that the project does not promise (docs/SCANS-AND-WATCHES.md); what it told before its first
+ * change of the key, and after its last, is not known.
+ */
+import type { HistoryEvent } from '#src/common/history.ts';
+import { toJson } from '#src/common/text.ts';
+import { interpret, type Judged } from './interpret.ts';
+
+/** Events of a key that cannot all be true; the last one is what a watch told, or has left out. */
+export interface Untrue {
+  readonly events: readonly HistoryEvent[];
+  readonly reason: string;
+}
+
+interface Told {
+  readonly event: HistoryEvent;
+  readonly version: number;
+  /** JSON of the value; null: the key is gone; undefined: what it holds has another time to go. */
+  readonly text: string | null | undefined;
+}
+
+function groupBy<T>(all: readonly T[], nameOf: (one: T) => string): Map<string, T[]> {
+  const groups = new Map<string, T[]>();
+  for (const one of all) {
+    const name = nameOf(one);
+    const group = groups.get(name);
+    if (group === undefined) groups.set(name, [one]);
+    else group.push(one);
+  }
+  return groups;
+}
+
+function toldBy(event: HistoryEvent): Told {
+  const { found, value, version = 0 } = event.output!;
+  const text = found !== true ? null : value === undefined ? undefined : toJson(value);
+  return { event, version, text };
+}
+
+/** Each write once, and in order; the lists of watches are in the order in which they were told. */
+function disordered(told: readonly Told[]): Untrue | null {
+  for (const [at, { event, version }] of told.entries()) {
+    const before = told[at - 1];
+    if (before !== undefined && before.version >= version)
+      return {
+        events: [before.event, event],
+        reason: `${event.client} was told version ${version} after ${before.version}`,
+      };
+  }
+  return null;
+}
+
+/** Returns an acknowledged write between the first and the last change of a watch that it was not told of. */
+function leftOut(told: readonly Told[], written: readonly Judged[]): Untrue | null {
+  const [first, last] = [told[0]!, told.at(-1)!];
+  const versions = new Set(told.map(({ version }) => version));
+  const missing = written.find(({ action: { version } }) => {
+    return version! > first.version && version! < last.version && !versions.has(version!);
+  });
+  if (missing === undefined) return null;
+  return {
+    events: [missing.event, first.event, last.event],
+    reason: `${last.event.client} was not told version ${missing.action.version}, which was acknowledged`,
+  };
+}
+
+/** What a write has left there; undefined: it is not known, or what was there. */
+function leftBy({ action: { kind, text, sum } }: Judged): string | null | undefined {
+  if (kind === 'put' || kind === 'get') return text;
+  if (kind === 'delete') return null;
+  return kind === 'increment' && sum !== null ? toJson(sum) : undefined;
+}
+
+/** Compares changes with what others know of the same versions. */
+function contradicted(told: readonly Told[], known: readonly Judged[]): Untrue | null {
+  const byVersion = new Map<number, { event: HistoryEvent; text: string | null }>();
+  for (const judged of known) {
+    const text = leftBy(judged);
+    const { version } = judged.action;
+    // A touch has a version of its own, under which reads show the value of another one.
+    if (version !== null && text !== undefined) byVersion.set(version, { event: judged.event, text });
+  }
+  for (const { event, version, text } of told) {
+    if (text === undefined) continue;
+    const other = byVersion.get(version);
+    if (other === undefined) byVersion.set(version, { event, text });
+    else if (other.text !== text)
+      return {
+        events: [other.event, event],
+        reason: `${event.client} was told version ${version} otherwise than ${other.event.client}`,
+      };
+  }
+  return null;
+}
+
+/** Returns a value that was told, and that no write can have written. */
+function invented(told: readonly Told[], events: readonly HistoryEvent[]): Untrue | null {
+  if (events.some(({ op }) => op === 'increment')) return null;
+  const puts = groupBy(
+    events.filter(({ op }) => op === 'put'),
+    ({ input }) => toJson(input),
+  );
+  for (const { event, text } of told) {
+    if (typeof text !== 'string') continue;
+    const same = puts.get(text) ?? [];
+    if (same.some((put) => interpret(put) !== null && put.call <= event.call)) continue;
+    const reason = same.some(({ output }) => output?.result === 'not_applied')
+      ? `${event.client} was told a value whose put was told not_applied`
+      : `${event.client} was told a value that nobody had written`;
+    return { events: [...same, event], reason };
+  }
+  return null;
+}
+
+/** Returns an operation that was called after a change had been told, and shows or makes an earlier version. */
+function goneBack(told: readonly Told[], known: readonly Judged[]): Untrue | null {
+  const byTime = [...told].sort((one, other) => one.event.call - other.event.call);
+  const later = known
+    .filter(({ action: { version } }) => version !== null && version > 0)
+    .sort((one, other) => one.event.call - other.event.call);
+  let newest: Told | null = null;
+  let at = 0;
+  for (const { event, action } of later) {
+    for (; at < byTime.length && byTime[at]!.event.call < event.call; at += 1)
+      if (newest === null || byTime[at]!.version > newest.version) newest = byTime[at]!;
+    if (newest === null) continue;
+    const isWrite = action.kind !== 'get' && !action.refused;
+    if (action.version! > newest.version || (!isWrite && action.version === newest.version)) continue;
+    return {
+      events: [event, newest.event],
+      reason: `${event.client} comes to version ${action.version} after ${newest.event.client} was told version ${newest.version}`,
+    };
+  }
+  return null;
+}
+
+/** Returns what is wrong with the changes that a history has of a key, or null. `events` are all of the key, in any order. */
+export function untrueChange(events: readonly HistoryEvent[]): Untrue | null {
+  const told = events.filter(({ op }) => op === 'watch').map(toldBy);
+  if (told.length === 0) return null;
+  told.sort((one, other) => one.event.call - other.event.call || one.version - other.version);
+  const known = events.flatMap((event): Judged[] => {
+    const action = interpret(event);
+    return action === null || action.open || action.version === null ? [] : [{ event, action }];
+  });
+  const written = known.filter(({ action }) => action.kind !== 'get' && !action.refused);
+  const watches = groupBy(told, ({ event }) => event.client);
+  for (const one of watches.values()) {
+    const wrong = disordered(one) ?? leftOut(one, written);
+    if (wrong !== null) return wrong;
+  }
+  return (
+    contradicted(
+      told,
+      known.filter(({ action }) => !action.refused),
+    ) ??
+    invented(told, events) ??
+    goneBack(told, known)
+  );
+}

@@ -1,0 +1,10 @@
+/** What every vitest is told: that of vitest.config.ts, and the one that tries mutants. */
+import { join } from 'node:path';
+
+/**
+ * Resolves "imports" of package.json to the sources, so that no test has a class twice, from src/ and from dist/. Not by their
+ * condition: vitest would hand that on to Node, and Node to children that run the build.
+ */
+export const FROM_SOURCE = {
+  alias: [{ find: /^#(?=(?:src|lab|bench)\/)/, replacement: join(import.meta.dirname, '../../') }],
+};
