@@ -1,8 +1,8 @@
 /** What a record shows to be wrong, and what it must not be taken for. */
 import { describe, expect, it } from 'vitest';
-import type { KeyReport } from '../check/key-check.ts';
 import { partitionOf } from '#src/common/hash.ts';
 import type { HistoryEvent } from '#src/common/history.ts';
+import type { KeyReport } from '../check/key-check.ts';
 import {
   boundlessMemory,
   illegalHistories,

@@ -2,12 +2,13 @@
  * What the record of a run shows to be wrong, besides what workloads find themselves: illegal histories, values that nobody wrote,
  * losses that nobody counted, partitions that were away because the router was. Each names the key that shows it.
  */
-import type { CheckReport } from '../check/check.ts';
+
 import { partitionOf } from '#src/common/hash.ts';
 import type { HistoryEvent } from '#src/common/history.ts';
 import { toJson } from '#src/common/text.ts';
+import type { CheckReport } from '../check/index.ts';
 import type { Window } from './figures.ts';
-import type { Breach } from './workload/workbench.ts';
+import type { Breach } from './workload/index.ts';
 
 /** Returns the breaches that a check has found: of linearizability, or of what watches tell. */
 export function illegalHistories({ keys }: Pick<CheckReport, 'keys'>): Breach[] {
@@ -36,7 +37,7 @@ export function inventedValues(history: readonly HistoryEvent[]): Breach[] {
   for (const { op, key, output } of history) {
     if (op !== 'get' || output?.found !== true || counted.has(key) || breaches.has(key)) continue;
     const value = toJson(output.value);
-    // Who writes without a record, as rude clients do, has keys that no recorded write names.
+    // Who writes without a record, as abusive clients do, has keys that no recorded write names.
     if (written.get(key)?.has(value) ?? true) continue;
     breaches.set(key, { guarantee: 'G8', key, text: `${value} was read, which nobody wrote` });
   }

@@ -2,10 +2,8 @@
 import { RingkeepError } from '#src/common/errors.ts';
 import { partitionOf } from '#src/common/hash.ts';
 import type { HashReply } from '#src/wire/protocol/index.ts';
-import type { ProcessCluster } from './cluster/process-cluster.ts';
-import { eventually } from './cluster/process.ts';
-import type { Difference } from './cluster/target.ts';
-import { describeHeld, heldBy } from './workload/node-client.ts';
+import { type Difference, eventually, type ProcessCluster } from './cluster/index.ts';
+import { describeHeld, heldBy } from './workload/index.ts';
 
 /** Returns the hashes of a partition on the nodes of its voters, at one applied index. The cluster must be at rest. */
 async function levelHashes(

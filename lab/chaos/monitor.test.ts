@@ -4,7 +4,7 @@ import { RingkeepError } from '#src/common/errors.ts';
 import type { Topology } from '#src/common/topology.ts';
 import { eventually } from './cluster/process.ts';
 import type { ChaosCluster, Journal } from './cluster/target.ts';
-import { Watch } from './monitor.ts';
+import { Monitor } from './monitor.ts';
 import { nowUs } from './workload/workbench.ts';
 
 const EMPTY: Topology = {
@@ -43,8 +43,8 @@ class Scripted implements ChaosCluster {
 
 it('tells when the router did not answer, from the first vain question to the last', async () => {
   const cluster = new Scripted(true, null);
-  const watch = new Watch(cluster);
-  await watch.start();
+  const monitor = new Monitor(cluster);
+  await monitor.start();
   await cluster.askedAgain(1);
   const gone = nowUs();
   cluster.answers = false;
@@ -52,7 +52,7 @@ it('tells when the router did not answer, from the first vain question to the la
   cluster.answers = true;
   const back = nowUs();
   await cluster.askedAgain(2);
-  const { routerless } = await watch.stop();
+  const { routerless } = await monitor.stop();
   expect(routerless).toHaveLength(1);
   const { from, to } = routerless[0]!;
   expect(from).toBeGreaterThanOrEqual(gone);
@@ -61,10 +61,10 @@ it('tells when the router did not answer, from the first vain question to the la
 });
 
 it('claims nothing of logs that nobody can read, and of memory that cannot be seen', async () => {
-  const watch = new Watch(new Scripted(false, null));
-  await watch.start();
-  expect(await watch.unplannedSinceLast()).toBeNull();
-  expect(await watch.stop()).toMatchObject({ residentMax: null, earlyCounted: null });
+  const monitor = new Monitor(new Scripted(false, null));
+  await monitor.start();
+  expect(await monitor.unplannedSinceLast()).toBeNull();
+  expect(await monitor.stop()).toMatchObject({ residentMax: null, earlyCounted: null });
 });
 
 it('counts what processes have logged, and sees the memory of those of this machine', async () => {
@@ -73,13 +73,13 @@ it('counts what processes have logged, and sees the memory of those of this mach
     logLines: async () => lines,
     logged: async (event) => lines.filter((line) => line.event === event),
   };
-  const watch = new Watch(new Scripted(true, [journal]));
-  await watch.start();
-  expect(await watch.unplannedSinceLast()).toBe(false);
+  const monitor = new Monitor(new Scripted(true, [journal]));
+  await monitor.start();
+  expect(await monitor.unplannedSinceLast()).toBe(false);
   lines.push({ event: 'planned_change_became_unplanned' }, { event: 'leader_writes_lost', lost: 3 });
-  expect(await watch.unplannedSinceLast()).toBe(true);
-  expect(await watch.unplannedSinceLast()).toBe(false);
-  const { residentMax, earlyCounted } = await watch.stop();
+  expect(await monitor.unplannedSinceLast()).toBe(true);
+  expect(await monitor.unplannedSinceLast()).toBe(false);
+  const { residentMax, earlyCounted } = await monitor.stop();
   expect(earlyCounted).toBe(5);
   expect(process.platform === 'linux' ? residentMax : 1).toBeGreaterThan(0);
 });

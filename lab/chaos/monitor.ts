@@ -3,10 +3,10 @@
  * changes that became others. From their metrics, their logs and the system; never from what clients saw.
  */
 import { readFileSync } from 'node:fs';
+import type { ChaosCluster } from './cluster/index.ts';
 import type { Window } from './figures.ts';
 import { Standstills } from './standstills.ts';
-import type { ChaosCluster } from './cluster/target.ts';
-import { nowUs } from './workload/workbench.ts';
+import { nowUs } from './workload/index.ts';
 
 /** A partition has another leader. */
 export interface LeaderChange {
@@ -18,7 +18,7 @@ export interface LeaderChange {
 }
 
 /** What was seen. */
-export interface WatchFacts {
+export interface MonitorFacts {
   /** The most resident memory of any process, bytes; null: not all of them can be seen. */
   readonly residentMax: number | null;
   readonly leaderChanges: readonly LeaderChange[];
@@ -43,7 +43,7 @@ function residentOf(pid: number): number {
 }
 
 /** Looks at a cluster several times a second. */
-export class Watch {
+export class Monitor {
   readonly #cluster: ChaosCluster;
   readonly #epochs = new Map<number, number>();
   readonly #changes: LeaderChange[] = [];
@@ -106,7 +106,7 @@ export class Watch {
     this.#standstills?.stop();
   }
 
-  async stop(): Promise<WatchFacts> {
+  async stop(): Promise<MonitorFacts> {
     this.cease();
     await this.#looking;
     const { journals, oneMachine } = this.#cluster;

@@ -1,11 +1,16 @@
 /**
  * A cluster of the run's own: it is started, its processes are ended and started again by the run alone, and nothing of it is left.
  */
-import { type ProcessCluster, prepareProcesses } from './cluster/process-cluster.ts';
+import {
+  type ClusterSize,
+  type Comparison,
+  OwnRecovery,
+  type ProcessCluster,
+  prepareProcesses,
+  type Target,
+} from './cluster/index.ts';
 import { equalReplicas } from './compare-replicas.ts';
-import { STALL_HOOK } from './faults/processes.ts';
-import { OwnRecovery } from './cluster/recovery.ts';
-import type { ClusterSize, Comparison, Target } from './cluster/target.ts';
+import { STALL_HOOK } from './faults/index.ts';
 
 /** Nodes that may join. */
 const SPARES = 2;
@@ -67,7 +72,7 @@ class OwnTarget implements Target<ProcessCluster> {
 }
 
 /** Prepares a cluster of the run's own, with a proxy in the place of every link. `end` of what it resolves with stops it. */
-export async function ownCluster(options: OwnOptions): Promise<Target<ProcessCluster>> {
+export async function ownTarget(options: OwnOptions): Promise<Target<ProcessCluster>> {
   const { nodes, partitions, replicationFactor, seed } = options;
   const { keep } = options;
   const shape = {

@@ -2,10 +2,8 @@
  * The report of a run as one page that needs nothing else: the verdict, throughput and latency with the faults behind them,
  * what each kind of fault has cost, every fault in turn, and the operations of every key whose history is illegal.
  */
-import type { CheckReport } from '../check/check.ts';
-import { renderIllegal, renderOperations } from '../check/timeline.ts';
-import { type Band, drawChart, type Mark } from '../report/chart.ts';
-import { escapeHtml, renderPage } from '../report/page.ts';
+import { type CheckReport, renderIllegal, renderOperations } from '../check/index.ts';
+import { type Band, drawChart, escapeHtml, type Mark, renderPage } from '../report/index.ts';
 import type { PhaseFigures } from './figures.ts';
 import type { ChaosSummary, Quantiles } from './summary.ts';
 

@@ -1,29 +1,45 @@
 /**
- * A chaos run from its beginning to its verdict: workloads on a cluster, its own or somebody else's (target.ts), round after round of
+ * A chaos run from its beginning to its verdict: workloads on a cluster, its own or somebody else's (cluster/target.ts), round after round of
  * faults, each of which has to show that it took effect, has to be undone, and has to be recovered from; then a last look at everything.
  * INVARIANT: whatever happens, all faults are undone and nothing of the run is left in the cluster when `runChaos` has ended.
- * Not here: what is concluded (verdict.ts), and how it is shown (page.ts, lab/chaos/command.ts).
+ * Not here: what is concluded (verdict.ts), and how it is shown (page.ts, text.ts).
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import { type CheckReport, checkHistory } from '../check/check.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import type { HistoryEvent } from '#src/common/history.ts';
 import { createRandom } from '#src/common/random.ts';
-import { type ActiveFault, type FaultContext, type FaultDriver, type PossibleFault, UNMET } from './faults/fault.ts';
-import { gapsOf, longestIn, underAnyClock, type Window } from './figures.ts';
+import { type CheckReport, checkHistory } from '../check/index.ts';
+import type { ChaosCluster, ClusterSize, Target } from './cluster/index.ts';
+import {
+  type ActiveFault,
+  type FaultContext,
+  type FaultDriver,
+  LONG_KEY,
+  type PossibleFault,
+  UNMET,
+} from './faults/index.ts';
+import { gapsOf, HASTY, longestIn, underAnyClock, type Window } from './figures.ts';
+import { Monitor, type MonitorFacts } from './monitor.ts';
 import { type Paces, planRounds, type Round } from './plan.ts';
-import { LONG_KEY } from './faults/abusive-client.ts';
-import type { ChaosCluster, ClusterSize, Target } from './cluster/target.ts';
-import { Watch, type WatchFacts } from './monitor.ts';
-import { Followers } from './workload/watchers.ts';
-import { HotKeys } from './workload/hot-keys.ts';
-import { Bank, EarlyWrites, Inserts } from './workload/inserts.ts';
-import { LonelyQuestions } from './workload/minority-probes.ts';
-import { Observers, PROBE_READS, PROBE_WRITES, Probes } from './workload/observers.ts';
-import { Counters, Registers } from './workload/registers.ts';
-import { Repeats } from './workload/duplicates.ts';
-import { SaltedCounters } from './workload/salted-counters.ts';
-import { nowUs, Workbench, type Workload } from './workload/workbench.ts';
+import {
+  Bank,
+  Counters,
+  Duplicates,
+  EarlyWrites,
+  HotKeys,
+  Inserts,
+  MinorityProbes,
+  nowUs,
+  Observers,
+  PROBE_READS,
+  PROBE_WRITES,
+  Probes,
+  Registers,
+  SaltedCounters,
+  Watchers,
+  Workbench,
+  type Workload,
+} from './workload/index.ts';
 
 /** What a run is made of. */
 export interface ChaosOptions<C extends ChaosCluster> {
@@ -96,12 +112,12 @@ export interface ChaosRun {
   readonly history: readonly HistoryEvent[];
   readonly check: CheckReport;
   readonly bench: Workbench;
-  readonly watch: WatchFacts;
+  readonly monitor: MonitorFacts;
   readonly early: EarlyWrites;
-  readonly lonelyQuestions: number;
+  readonly minorityProbes: number;
   /** Rounds of planned changes alone in which nothing was lost. */
   readonly plannedRounds: number;
-  /** Requests of clients without regard, and those of them that were refused with OVERLOADED. */
+  /** Requests of abusive clients, and those of them that were refused with OVERLOADED. */
   readonly floodRequests: number;
   readonly floodRefused: number;
   /** Partitions whose replicas could not be compared at the end. */
@@ -128,7 +144,7 @@ interface Injected {
   readonly driver: Kind;
   readonly active: ActiveFault;
   readonly from: number;
-  questions: LonelyQuestions | null;
+  probes: MinorityProbes | null;
 }
 
 /** What a scrub after a fault has found. */
@@ -159,11 +175,11 @@ class Run<C extends ChaosCluster> {
   readonly options: ChaosOptions<C>;
   readonly target: Target<C>;
   readonly bench: Workbench;
-  readonly watch: Watch;
+  readonly monitor: Monitor;
   readonly early = new EarlyWrites();
   readonly workloads: readonly Workload[];
   readonly faults: FaultRecord[] = [];
-  lonelyQuestions = 0;
+  minorityProbes = 0;
   plannedRounds = 0;
   floodRequests = 0;
   floodRefused = 0;
@@ -177,7 +193,7 @@ class Run<C extends ChaosCluster> {
     this.options = options;
     this.target = target;
     const { cluster, keyspace, size } = target;
-    this.watch = new Watch(cluster);
+    this.monitor = new Monitor(cluster);
     const { clients, paceMs, seed } = options;
     this.bench = new Workbench({
       url: cluster.url,
@@ -194,12 +210,12 @@ class Run<C extends ChaosCluster> {
       new Counters(),
       new HotKeys(),
       new SaltedCounters(),
-      new Inserts(),
+      new Inserts(HASTY),
       new Bank(),
-      new Followers(),
+      new Watchers(),
       new Observers(),
       new Probes(),
-      new Repeats(),
+      new Duplicates(),
       this.early,
     ];
   }
@@ -264,30 +280,30 @@ class Run<C extends ChaosCluster> {
       return;
     }
     this.#say({ event: 'fault', round: number, kind: driver.kind, target: active.target });
-    const injected: Injected = { driver, active, from, questions: null };
+    const injected: Injected = { driver, active, from, probes: null };
     this.#injected.push(injected);
     this.target.recovery.begins(active.target, driver);
-    const lonely = this.target.cluster.nodes.filter(({ name }) => active.cutOff.includes(name));
-    if (lonely.length === 0) return;
+    const isolated = this.target.cluster.nodes.filter(({ name }) => active.cutOff.includes(name));
+    if (isolated.length === 0) return;
     // Once the cut is known to be there: what was under way before may still arrive.
     const isCut = await active.confirmed.then(
       () => true,
       () => false,
     );
-    if (isCut) injected.questions = new LonelyQuestions(this.bench, lonely);
+    if (isCut) injected.probes = new MinorityProbes(this.bench, isolated);
   }
 
   /** Ends all faults of the round, and waits until the cluster is whole, and no damage is left in it. Returns whether it is. */
   async #undo(number: number): Promise<boolean> {
     const injected = this.#injected.splice(0);
     if (injected.length === 0) return true;
-    for (const { questions } of injected) {
-      await questions?.stop();
-      this.lonelyQuestions += questions?.asked ?? 0;
+    for (const { probes } of injected) {
+      await probes?.stop();
+      this.minorityProbes += probes?.asked ?? 0;
     }
     const proofs = await Promise.all(injected.map(({ active }) => proofOf(active)));
     await Promise.all(injected.map((fault) => this.#end(fault)));
-    for (const { active } of injected) await this.#judgeRude(active);
+    for (const { active } of injected) await this.#judgeAbuse(active);
     this.target.heal();
     const to = nowUs();
     const after = injected.map(({ driver }) => driver.kind).join(', ');
@@ -364,8 +380,8 @@ class Run<C extends ChaosCluster> {
   }
 
   /** What was refused must be so truthfully. */
-  async #judgeRude(active: ActiveFault): Promise<void> {
-    const facts = await active.rude?.();
+  async #judgeAbuse(active: ActiveFault): Promise<void> {
+    const facts = await active.abuse?.();
     if (facts === undefined) return;
     this.floodRequests += facts.sent;
     this.floodRefused += facts.refused;
@@ -379,7 +395,7 @@ class Run<C extends ChaosCluster> {
     const gone = await this.early.look(this.bench);
     if (!injected.every(({ driver }) => driver.planned === true)) return;
     // Reported as what it became: the old leader did not answer.
-    if ((await this.watch.unplannedSinceLast()) !== false) return;
+    if ((await this.monitor.unplannedSinceLast()) !== false) return;
     this.plannedRounds += 1;
     this.bench.held('G7');
     for (const key of gone)
@@ -388,8 +404,8 @@ class Run<C extends ChaosCluster> {
 
   /** Undoes what may be on. */
   async abandon(): Promise<void> {
-    for (const { active, questions } of this.#injected.splice(0)) {
-      await questions?.stop();
+    for (const { active, probes } of this.#injected.splice(0)) {
+      await probes?.stop();
       await active.undo().catch(() => {});
     }
   }
@@ -440,20 +456,20 @@ function withGaps(
 }
 
 /** Works on a cluster until the run is over. Resolves with when that was, and with what processes tell of themselves. */
-async function work<C extends ChaosCluster>(run: Run<C>): Promise<{ whole: Window; watch: WatchFacts }> {
+async function work<C extends ChaosCluster>(run: Run<C>): Promise<{ whole: Window; monitor: MonitorFacts }> {
   const { options, target } = run;
   const { url } = target.cluster;
   await target.begin();
   options.on?.({ event: 'started', url, directory: target.directory, keyspace: target.keyspace });
   await run.bench.open();
-  await run.watch.start();
+  await run.monitor.start();
   const from = nowUs();
   await run.prepare();
   for (const workload of run.workloads) workload.start(run.bench);
   await run.rounds();
   const whole = { from, to: nowUs() };
   await run.verify();
-  return { whole, watch: await run.watch.stop() };
+  return { whole, monitor: await run.monitor.stop() };
 }
 
 /**
@@ -475,22 +491,22 @@ export async function runChaos<C extends ChaosCluster>(
     check = await checkHistory([...history, ...run.bench.told], { timeoutMs: CHECK_MS });
   } finally {
     await run.abandon();
-    run.watch.cease();
+    run.monitor.cease();
     await run.bench.close();
     const left = await target.end(check?.result !== 'ok' || run.bench.breaches.length > 0);
     if (left !== '') options.on?.({ event: 'left', text: left });
   }
-  const { whole, watch } = shown;
+  const { whole, monitor } = shown;
   return {
     options: { ...options, ...target.size },
     whole,
-    faults: withGaps(run.faults, history, whole, watch.standstills),
+    faults: withGaps(run.faults, history, whole, monitor.standstills),
     history,
     check,
     bench: run.bench,
-    watch,
+    monitor,
     early: run.early,
-    lonelyQuestions: run.lonelyQuestions,
+    minorityProbes: run.minorityProbes,
     plannedRounds: run.plannedRounds,
     floodRequests: run.floodRequests,
     floodRefused: run.floodRefused,

@@ -7,10 +7,16 @@ import { randomBytes } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import { assert, RingkeepError } from '#src/common/errors.ts';
 import { badReplicas, type PartitionScrub } from '#src/wire/protocol/index.ts';
-import { eventually } from './cluster/process.ts';
-import type { RunningCluster, RunningMember } from './cluster/running-cluster.ts';
-import type { ClusterSize, Comparison, Recovery, Target } from './cluster/target.ts';
-import { emptyKeyspace } from './workload/keyspace.ts';
+import {
+  type ClusterSize,
+  type Comparison,
+  eventually,
+  type Recovery,
+  type RunningCluster,
+  type RunningMember,
+  type Target,
+} from './cluster/index.ts';
+import { emptyKeyspace } from './workload/index.ts';
 
 /** A cluster that is not whole within this at the beginning is left alone, and at the end not compared, ms. */
 const WHOLE_MS = 15_000;

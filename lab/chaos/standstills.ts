@@ -3,7 +3,7 @@
  * then says nothing about the cluster.
  */
 import type { Window } from './figures.ts';
-import { nowUs } from './workload/workbench.ts';
+import { nowUs } from './workload/index.ts';
 
 const EVERY_MS = 10;
 /** A timer that is late by less is as usual, ms. */

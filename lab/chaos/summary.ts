@@ -2,9 +2,9 @@
  * A run in figures: what `--json` prints, the page shows and the command says. Everything in it comes from the run; nothing is
  * rounded but for show.
  */
-import type { Illegal } from '../check/key-check.ts';
-import type { ShownOperations } from '../check/timeline.ts';
+
 import type { HistoryEvent } from '#src/common/history.ts';
+import type { Illegal, ShownOperations } from '../check/index.ts';
 import {
   boundlessMemory,
   illegalHistories,
@@ -21,10 +21,10 @@ import {
   spread,
   type Window,
 } from './figures.ts';
+import type { LeaderChange } from './monitor.ts';
 import type { ChaosRun, FaultRecord } from './run.ts';
 import { type Evidence, type Ruling, ruleOn } from './verdict.ts';
-import type { LeaderChange } from './monitor.ts';
-import type { Breach } from './workload/workbench.ts';
+import type { Breach } from './workload/index.ts';
 
 /** What the faults of one kind have done. */
 export interface KindSummary {
@@ -110,25 +110,25 @@ function common(one: Window, other: Window): Window {
 }
 
 /** All that is wrong. */
-function breachesOf({ bench, check, watch, early, faults, history, options }: ChaosRun): Breach[] {
+function breachesOf({ bench, check, monitor, early, faults, history, options }: ChaosRun): Breach[] {
   const alone = faults.filter(({ round }) => faults.filter((other) => other.round === round).length === 1);
   const kills = alone.filter(({ kind }) => kind === 'kill-router').map(({ window }) => window);
   // Whoever watches over it may have started it again before the fault was over.
-  const windows = kills.flatMap((kill) => watch.routerless.map((away) => common(kill, away)));
+  const windows = kills.flatMap((kill) => monitor.routerless.map((away) => common(kill, away)));
   const { direct } = bench;
-  const { leaderChanges } = watch;
+  const { leaderChanges } = monitor;
   return [
     ...bench.breaches,
     ...illegalHistories(check),
     ...inventedValues(history),
-    ...uncountedLosses({ lost: early.lost, counted: watch.earlyCounted }, faults),
-    ...boundlessMemory(watch.residentMax, RESIDENT_BOUND),
+    ...uncountedLosses({ lost: early.lost, counted: monitor.earlyCounted }, faults),
+    ...boundlessMemory(monitor.residentMax, RESIDENT_BOUND),
     ...unansweredWithoutRouter({ windows, history, direct, partitions: options.partitions, leaderChanges }),
   ];
 }
 
 function evidenceOf(run: ChaosRun): Evidence {
-  const { faults, bench, check, watch, early, lonelyQuestions, history } = run;
+  const { faults, bench, check, monitor, early, minorityProbes, history } = run;
   const writes = history.filter(({ op }) => op !== 'get');
   const kills = faults.filter(({ kind }) => kind === 'kill-router').map(({ window }) => window);
   const within = (windows: readonly Window[], call: number, end: number): boolean =>
@@ -147,15 +147,15 @@ function evidenceOf(run: ChaosRun): Evidence {
         bench.direct.has(client) &&
         // It may have been started again before the fault was over.
         within(kills, call, end) &&
-        within(watch.routerless, call, end),
+        within(monitor.routerless, call, end),
     ).length,
     earlyLost: early.lost.length,
-    earlyCounted: watch.earlyCounted,
-    lonelyQuestions,
+    earlyCounted: monitor.earlyCounted,
+    minorityProbes,
     floodRequests: run.floodRequests,
     floodRefused: run.floodRefused,
     uncompared: run.uncompared,
-    residentMax: watch.residentMax,
+    residentMax: monitor.residentMax,
     residentBound: RESIDENT_BOUND,
   };
 }
@@ -203,7 +203,7 @@ function failingOf(
 
 /** Returns a run in figures. */
 export function summarize(run: ChaosRun): ChaosSummary {
-  const { options, whole, faults, history, check, watch } = run;
+  const { options, whole, faults, history, check, monitor } = run;
   const rulings = ruleOn(evidenceOf(run));
   const broken = rulings.some(({ result }) => result === 'broken');
   // What the checker could not decide is not a pass.
@@ -228,7 +228,7 @@ export function summarize(run: ChaosRun): ChaosSummary {
       unconfirmed: faults.filter(({ proof }) => proof === '').length,
       skipped: run.skipped,
       rounds: new Set(faults.map(({ round }) => round)).size,
-      leaderChanges: watch.leaderChanges.length,
+      leaderChanges: monitor.leaderChanges.length,
     },
     calm: phaseFigures(history, outside(windows, whole)),
     kinds: kindsOf(run),
@@ -238,8 +238,8 @@ export function summarize(run: ChaosRun): ChaosSummary {
     ),
     failing: failingOf(rulings, history, check),
     slices: slicesOf(history, whole, SLICE_MS),
-    leaderChanges: watch.leaderChanges,
-    standstillMs: quantiles(watch.standstills.map(({ from, to }) => (to - from) / 1_000)),
+    leaderChanges: monitor.leaderChanges,
+    standstillMs: quantiles(monitor.standstills.map(({ from, to }) => (to - from) / 1_000)),
     from: whole.from,
   };
 }

@@ -3,8 +3,8 @@
  * in the run could have broken, and of what could not be decided. Never a pass by silence.
  * INVARIANT: `broken` exactly if there is a breach of that guarantee.
  */
-import type { CheckReport } from '../check/check.ts';
-import type { Breach, Guarantee } from './workload/workbench.ts';
+import type { CheckReport } from '../check/index.ts';
+import type { Breach, Guarantee } from './workload/index.ts';
 
 /** What is known of one injected fault. */
 export interface FaultFacts {
@@ -35,8 +35,8 @@ export interface Evidence {
   readonly earlyLost: number;
   readonly earlyCounted: number | null;
   /** Questions to nodes that were cut off. */
-  readonly lonelyQuestions: number;
-  /** Requests of clients without regard, and those of them that were refused with OVERLOADED. */
+  readonly minorityProbes: number;
+  /** Requests of abusive clients, and those of them that were refused with OVERLOADED. */
   readonly floodRequests: number;
   readonly floodRefused: number;
   /** Partitions whose replicas could not be compared at the end. */
@@ -123,10 +123,10 @@ const EXERCISES: Readonly<Record<Guarantee, (evidence: Evidence) => Exercise>> =
       'no write was told as not applied',
     );
   },
-  G6: ({ lonelyQuestions }) =>
+  G6: ({ minorityProbes }) =>
     ifAny(
-      lonelyQuestions,
-      `${of(lonelyQuestions, 'questions')} to nodes that were cut off, none answered`,
+      minorityProbes,
+      `${of(minorityProbes, 'questions')} to nodes that were cut off, none answered`,
       'no node was cut off from a quorum',
     ),
   G7: ({ exercised, faults, earlyCounted }) => {

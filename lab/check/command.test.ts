@@ -3,10 +3,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Command } from 'commander';
 import { afterAll, afterEach, describe, expect, it, vi } from 'vitest';
-import { get, open, put } from '../../test/support/histories.ts';
-import type { CheckReport } from './check.ts';
 import type { HistoryEvent } from '#src/common/history.ts';
 import { toJson } from '#src/common/text.ts';
+import { get, open, put } from '../../test/support/histories.ts';
+import type { CheckReport } from './check.ts';
 import { addCheckHistoryCommand } from './command.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'ringkeep-test-'));

@@ -1,27 +1,23 @@
 /**
- * The command `check-history`: reads a history, lets src/check judge it, and says what came of it: as text, as JSON, and as
+ * The command `check-history`: reads a history, lets check.ts judge it, and says what came of it: as text, as JSON, and as
  * a page. What a history is stands in docs/HISTORIES.md.
  * INVARIANT: the status is 0 only if every key was decided and is linearizable.
  */
+
 import { createReadStream } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { type Command, InvalidArgumentError } from 'commander';
-import { CHECK_TIMEOUT_MS, type CheckReport, checkHistory } from './check.ts';
-import {
-  describeAnswer,
-  describeCall,
-  describeCount,
-  describeKey,
-  describeTimes,
-} from './describe.ts';
-import { readHistory } from './history-file.ts';
-import type { Illegal, KeyReport } from './key-check.ts';
-import { renderTimeline } from './timeline.ts';
-import type { HistoryEvent } from '#src/common/history.ts';
-import { toJson } from '#src/common/text.ts';
 import { withJson } from '#src/cli/common-options.ts';
 import { requireFile, requireWritable } from '#src/cli/files.ts';
 import { EXIT, print, showError } from '#src/cli/output.ts';
+import type { HistoryEvent } from '#src/common/history.ts';
+import { toJson } from '#src/common/text.ts';
+import { aligned } from '../report/index.ts';
+import { CHECK_TIMEOUT_MS, type CheckReport, checkHistory } from './check.ts';
+import { describeAnswer, describeCall, describeCount, describeKey, describeTimes } from './describe.ts';
+import { readHistory } from './history-file.ts';
+import type { Illegal, KeyReport } from './key-check.ts';
+import { renderTimeline } from './timeline.ts';
 
 interface CheckFlags {
   readonly html?: string;
@@ -53,14 +49,10 @@ function illegalLines({ events, order, stuck, reason }: Illegal): string[] {
     const mark = position === stuck ? '✗' : place >= 0 ? `${place + 1}` : '';
     return [mark, event.client, describeCall(event), describeAnswer(event), describeTimes(event, start)];
   });
-  const widths = [0, 1, 2, 3].map((at) => Math.max(...rows.map((row) => row[at]!.length)));
-  const padded = rows.map((row) =>
-    row
-      .map((cell, at) => cell.padEnd(widths[at] ?? 0))
-      .join('  ')
-      .trimEnd(),
-  );
-  return [`  ${reason}; the smallest illegal sub-history found:`, ...padded.map((row) => `    ${row}`)];
+  return [
+    `  ${reason}; the smallest illegal sub-history found:`,
+    ...aligned(rows).map((row) => `    ${row}`),
+  ];
 }
 
 function keyLine({ keyspace, key, result, operations, elapsedMs, unknown }: KeyReport): string {

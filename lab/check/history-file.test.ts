@@ -1,9 +1,9 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { makeHistory } from '../../test/support/histories.ts';
 import type { HistoryEvent } from '#src/common/history.ts';
 import { createRandom } from '#src/common/random.ts';
 import { toJson } from '#src/common/text.ts';
+import { makeHistory } from '../../test/support/histories.ts';
 import { parseEvent, readHistory } from './history-file.ts';
 
 const GOOD = {

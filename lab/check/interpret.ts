@@ -70,7 +70,7 @@ function meaningOfRead(event: HistoryEvent): TimedAction | null {
  */
 export function interpret(event: HistoryEvent): TimedAction | null {
   if (event.op === 'get') return meaningOfRead(event);
-  // It names its version, and needs no order (told-changes.ts).
+  // It names its version, and needs no order (watch-check.ts).
   if (event.op === 'watch') return null;
   const { output, call, op } = event;
   if (output?.result === 'not_applied') return null;

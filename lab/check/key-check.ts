@@ -10,7 +10,7 @@ import { describeCall } from './describe.ts';
 import { expiryOf, interpret, type Judged, judgeable } from './interpret.ts';
 import { minimize } from './minimize.ts';
 import { type SearchLimits, search, searchInFull } from './search.ts';
-import { untrueChange } from './watch-check.ts';
+import { findWatchAnomaly } from './watch-check.ts';
 
 /** `unknown`: the check ran out of time or steps. Never a pass. */
 export type CheckResult = 'ok' | 'illegal' | 'unknown';
@@ -115,9 +115,9 @@ export function checkKey(recorded: readonly HistoryEvent[], limits: KeyLimits): 
   }
   const events = judgeable(recorded);
   // Of a counter that may be salted versions mean nothing.
-  const untrue = events === recorded ? untrueChange(recorded) : null;
-  if (untrue !== null) {
-    const illegal = { ...untrue, order: [], stuck: untrue.events.length - 1 };
+  const anomaly = events === recorded ? findWatchAnomaly(recorded) : null;
+  if (anomaly !== null) {
+    const illegal = { ...anomaly, order: [], stuck: anomaly.events.length - 1 };
     return { ...about, result: 'illegal', steps: 0, elapsedMs: now() - start, illegal };
   }
   const expiries = events.map(expiryOf).filter((expiry) => expiry !== null);

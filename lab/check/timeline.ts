@@ -4,7 +4,7 @@
  * is what overlaps, and real gaps differ by orders of magnitude. The details are in the tooltips and in the table.
  */
 import type { HistoryEvent } from '#src/common/history.ts';
-import { escapeHtml, renderPage } from '../report/page.ts';
+import { escapeHtml, renderPage } from '../report/index.ts';
 import type { CheckReport } from './check.ts';
 import {
   describeAnswer,

@@ -9,7 +9,7 @@ import { toJson } from '#src/common/text.ts';
 import { interpret, type Judged } from './interpret.ts';
 
 /** Events of a key that cannot all be true; the last one is what a watch told, or has left out. */
-export interface Untrue {
+export interface Anomaly {
   readonly events: readonly HistoryEvent[];
   readonly reason: string;
 }
@@ -39,7 +39,7 @@ function toldBy(event: HistoryEvent): Told {
 }
 
 /** Each write once, and in order; the lists of watches are in the order in which they were told. */
-function disordered(told: readonly Told[]): Untrue | null {
+function disordered(told: readonly Told[]): Anomaly | null {
   for (const [at, { event, version }] of told.entries()) {
     const before = told[at - 1];
     if (before !== undefined && before.version >= version)
@@ -52,7 +52,7 @@ function disordered(told: readonly Told[]): Untrue | null {
 }
 
 /** Returns an acknowledged write between the first and the last change of a watch that it was not told of. */
-function leftOut(told: readonly Told[], written: readonly Judged[]): Untrue | null {
+function leftOut(told: readonly Told[], written: readonly Judged[]): Anomaly | null {
   const [first, last] = [told[0]!, told.at(-1)!];
   const versions = new Set(told.map(({ version }) => version));
   const missing = written.find(({ action: { version } }) => {
@@ -73,7 +73,7 @@ function leftBy({ action: { kind, text, sum } }: Judged): string | null | undefi
 }
 
 /** Compares changes with what others know of the same versions. */
-function contradicted(told: readonly Told[], known: readonly Judged[]): Untrue | null {
+function contradicted(told: readonly Told[], known: readonly Judged[]): Anomaly | null {
   const byVersion = new Map<number, { event: HistoryEvent; text: string | null }>();
   for (const judged of known) {
     const text = leftBy(judged);
@@ -95,7 +95,7 @@ function contradicted(told: readonly Told[], known: readonly Judged[]): Untrue |
 }
 
 /** Returns a value that was told, and that no write can have written. */
-function invented(told: readonly Told[], events: readonly HistoryEvent[]): Untrue | null {
+function invented(told: readonly Told[], events: readonly HistoryEvent[]): Anomaly | null {
   if (events.some(({ op }) => op === 'increment')) return null;
   const puts = groupBy(
     events.filter(({ op }) => op === 'put'),
@@ -114,7 +114,7 @@ function invented(told: readonly Told[], events: readonly HistoryEvent[]): Untru
 }
 
 /** Returns an operation that was called after a change had been told, and shows or makes an earlier version. */
-function goneBack(told: readonly Told[], known: readonly Judged[]): Untrue | null {
+function goneBack(told: readonly Told[], known: readonly Judged[]): Anomaly | null {
   const byTime = [...told].sort((one, other) => one.event.call - other.event.call);
   const later = known
     .filter(({ action: { version } }) => version !== null && version > 0)
@@ -136,7 +136,7 @@ function goneBack(told: readonly Told[], known: readonly Judged[]): Untrue | nul
 }
 
 /** Returns what is wrong with the changes that a history has of a key, or null. `events` are all of the key, in any order. */
-export function untrueChange(events: readonly HistoryEvent[]): Untrue | null {
+export function findWatchAnomaly(events: readonly HistoryEvent[]): Anomaly | null {
   const told = events.filter(({ op }) => op === 'watch').map(toldBy);
   if (told.length === 0) return null;
   told.sort((one, other) => one.event.call - other.event.call || one.version - other.version);

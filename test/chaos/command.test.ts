@@ -27,7 +27,7 @@ function eventsOf(stderr: string): ChaosEvent[] {
     .map((line) => JSON.parse(line) as ChaosEvent);
 }
 
-/** Command lines of processes that work in a directory; the guardian is one until it has done its work. */
+/** Command lines of processes that work in a directory; the watchdog is one until it has done its work. */
 async function processesIn(directory: string): Promise<string[]> {
   const { stdout } = await runProgram('ps', ['-eo', 'pid,stat,args']);
   return stdout.split('\n').filter((line) => line.includes(directory) && !/ps -eo| -e /.test(line));

@@ -4,8 +4,8 @@
  */
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { ClusterProcess, freePort } from '../../lab/chaos/cluster/process.ts';
 import { missingIn } from '../../lab/chaos/cluster/health.ts';
+import { ClusterProcess, freePort } from '../../lab/chaos/cluster/process.ts';
 import { statusAt } from '../../src/cli/common-options.ts';
 import { damageIn } from '../../src/cli/shown-damage.ts';
 import type { DamageReport } from '../../src/common/damage.ts';

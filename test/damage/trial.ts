@@ -2,8 +2,8 @@
 import { cpSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { pick } from '../../lab/chaos/faults/fault.ts';
 import { eventually } from '../../lab/chaos/cluster/process.ts';
+import { pick } from '../../lab/chaos/faults/fault.ts';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { createRandom } from '../../src/common/random.ts';
 import { checkDatabase } from '../../src/common/tables/table-check.ts';

@@ -4,8 +4,8 @@
  */
 import { readFile } from 'node:fs/promises';
 import { expect } from 'vitest';
-import type { FaultDriver } from '../../lab/chaos/faults/fault.ts';
 import { DISK_CALL_FAULTS } from '../../lab/chaos/faults/disk-calls.ts';
+import type { FaultDriver } from '../../lab/chaos/faults/fault.ts';
 import { connect } from '../../src/client/index.ts';
 import { RingkeepError } from '../../src/common/errors.ts';
 import { itIf, passThrough, underLoad } from '../support/faults.ts';

@@ -3,12 +3,13 @@
  * Tells what has failed; whether that is as it should be is up to mutants.test.ts.
  * INVARIANT: a mutant that cannot be loaded, or trips over a name that is no more, throws: that is no catch.
  */
-import { FROM_SOURCE } from '../support/from-source.ts';
+
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { createVitest, type Vitest } from 'vitest/node';
+import { FROM_SOURCE } from '../support/from-source.ts';
 import { mutate, type Splice, transpile } from '../support/typescript-source.mjs';
 import type { FailedRun, Run } from './child.ts';
 import { type Edit, ROOT, readSources, splicesOf, theOne } from './edits.ts';

@@ -1,5 +1,5 @@
 /**
- * Faults of src/chaos/faults/ on real clusters under load, one at a time: each has to show its effect, is undone, and is recovered
+ * Faults of lab/chaos/faults/ on real clusters under load, one at a time: each has to show its effect, is undone, and is recovered
  * from; then the whole history is judged.
  */
 import { setTimeout as delay } from 'node:timers/promises';

@@ -3,10 +3,14 @@
  * lab/chaos/cluster/process-cluster.ts.
  */
 import { afterAll, afterEach } from 'vitest';
-import { type ClusterShape, type ProcessCluster, prepareProcesses } from '../../lab/chaos/cluster/process-cluster.ts';
+import {
+  type ClusterShape,
+  type ProcessCluster,
+  prepareProcesses,
+} from '../../lab/chaos/cluster/process-cluster.ts';
 
-export { ledBy, type ProcessCluster } from '../../lab/chaos/cluster/process-cluster.ts';
 export { ClusterProcess, eventually, freePort, HEALTHY_MS } from '../../lab/chaos/cluster/process.ts';
+export { ledBy, type ProcessCluster } from '../../lab/chaos/cluster/process-cluster.ts';
 
 const clusters = new Set<ProcessCluster>();
 

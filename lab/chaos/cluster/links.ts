@@ -8,6 +8,12 @@ import { createRandom, type Random } from '#src/common/random.ts';
 import { parseAddress } from '#src/wire/dial/index.ts';
 import { CLEAR, Flow, type FlowShape, LinkProxy } from './link-proxy.ts';
 
+/** One direction between two processes, by their names. */
+export interface Way {
+  readonly from: string;
+  readonly to: string;
+}
+
 /** What is behind links: a name and where it listens. */
 export interface Endpoint {
   readonly name: string;

@@ -4,7 +4,6 @@ import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { hostname, networkInterfaces } from 'node:os';
 import { expect, it, onTestFinished } from 'vitest';
-import { PauseGuard } from './watchdog.ts';
 import {
   findProcess,
   isHere,
@@ -17,6 +16,7 @@ import {
   stateOf,
 } from './local-process.ts';
 import { eventually } from './process.ts';
+import { PauseGuard } from './watchdog.ts';
 
 const LINUX = process.platform === 'linux';
 

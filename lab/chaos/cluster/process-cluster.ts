@@ -2,7 +2,7 @@
  * A cluster of real processes for what kills them: one router and N nodes, started directly and not under `ringkeep up`, so that
  * the caller alone decides when a dead process comes back. Ports are fixed for the life of the cluster, so that a restarted
  * process is found where it was. Data and logs live in a directory of their own.
- * INVARIANT: all of its processes are gone after `stop`, and also when the own process dies, however it does (guardian.ts).
+ * INVARIANT: all of its processes are gone after `stop`, and also when the own process dies, however it does (watchdog.ts).
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -19,11 +19,11 @@ import {
   type ScrubReply,
   type StatusReply,
 } from '#src/wire/protocol/index.ts';
-import { Guardian } from './watchdog.ts';
+import { missingIn } from './health.ts';
 import { Links } from './links.ts';
 import { ClusterProcess, eventually, freePort, HEALTHY_MS, HOST } from './process.ts';
 import type { ChaosCluster } from './target.ts';
-import { missingIn } from './health.ts';
+import { Watchdog } from './watchdog.ts';
 
 const STATUS_TIMEOUT_MS = 2_000;
 const ROUTER = 'router';
@@ -66,7 +66,7 @@ export class ProcessCluster implements ChaosCluster {
   /** The links between its processes; null: they dial each other. */
   readonly links: Links | null;
   readonly replicationFactor: number;
-  readonly #guardian: Guardian;
+  readonly #watchdog: Watchdog;
 
   constructor(
     directory: string,
@@ -83,9 +83,9 @@ export class ProcessCluster implements ChaosCluster {
     this.spares = [...spares];
     this.links = links;
     this.replicationFactor = replicationFactor;
-    this.#guardian = new Guardian(directory, keep);
+    this.#watchdog = new Watchdog(directory, keep);
     for (const process of [...this.processes, ...spares])
-      process.onStart = (pid) => this.#guardian.watch(pid);
+      process.onStart = (pid) => this.#watchdog.watch(pid);
   }
 
   /** For `connect`: through the router. */
@@ -250,7 +250,7 @@ export class ProcessCluster implements ChaosCluster {
     // A stopped (SIGSTOP) process takes SIGKILL as well.
     await Promise.all(this.processes.map((process) => process.kill('SIGKILL')));
     this.links?.close();
-    this.#guardian.release();
+    this.#watchdog.release();
     if (!keep) await rm(this.directory, { recursive: true, force: true });
   }
 }

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import type { ScrubReply, StatusReply } from '#src/wire/protocol/admin-messages.ts';
-import type { ProcessCluster } from './process-cluster.ts';
 import type { ClusterProcess } from './process.ts';
+import type { ProcessCluster } from './process-cluster.ts';
 import { OwnRecovery } from './recovery.ts';
 
 /** A cluster whose scrubs find nothing any more, while `n1` is still removing `clearing` ranges of what it had. */

@@ -7,10 +7,9 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '#src/common/errors.ts';
 import { badReplicas, type ScrubReply } from '#src/wire/protocol/index.ts';
-import type { ProcessCluster } from './process-cluster.ts';
-import type { FaultDriver } from '../faults/fault.ts';
 import type { ClusterProcess } from './process.ts';
-import type { Recovery } from './target.ts';
+import type { ProcessCluster } from './process-cluster.ts';
+import type { FaultImpact, Recovery } from './target.ts';
 
 const STARTS_MAX = 3;
 const LOOK_MS = 2_000;
@@ -42,7 +41,7 @@ export class OwnRecovery implements Recovery {
   }
 
   /** A fault is on. Those of disks and limits may end the node that they hit, and no others may. */
-  begins(target: string, { family, destroys }: Pick<FaultDriver, 'family' | 'destroys'>): void {
+  begins(target: string, { family, destroys }: FaultImpact): void {
     if (family !== 'disk' && family !== 'limits') return;
     for (const { name } of this.#cluster.nodes) {
       if (!new RegExp(`\\b${name}\\b`).test(target)) continue;

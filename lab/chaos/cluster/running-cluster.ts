@@ -15,11 +15,11 @@ import {
   type ScrubReply,
   type StatusReply,
 } from '#src/wire/protocol/index.ts';
-import { PauseGuard } from './watchdog.ts';
+import { missingIn } from './health.ts';
 import { findProcess, isStill, type LocalProcess, type ProcessKind, signalStill } from './local-process.ts';
 import { eventually } from './process.ts';
 import type { ChaosCluster, Member } from './target.ts';
-import { missingIn } from './health.ts';
+import { PauseGuard } from './watchdog.ts';
 
 const STATUS_TIMEOUT_MS = 2_000;
 /** Whoever watches over a process starts it again within this, ms. */

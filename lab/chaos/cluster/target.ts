@@ -1,10 +1,9 @@
 /**
- * What a chaos run needs of the cluster that it works on, whether it is of the run's own making (own-cluster.ts) or somebody
+ * What a chaos run needs of the cluster that it works on, whether it is of the run's own making (own-target.ts) or somebody
  * else's that runs already (running-cluster.ts). Faults ask for the kind of cluster that they can be made in (fault.ts).
  * What is not to be had of a cluster is null here, so that nothing is claimed of it.
  */
 import type { Topology } from '#src/common/topology.ts';
-import type { FaultDriver } from '../faults/fault.ts';
 
 /** A process of a cluster. */
 export interface Member {
@@ -45,10 +44,20 @@ export interface ClusterSize {
   readonly replicationFactor: number;
 }
 
+/** What a fault is done to. */
+export type FaultFamily = 'links' | 'process' | 'disk' | 'clock' | 'limits' | 'clients' | 'members';
+
+/** What tells whether a fault explains the end of a process. */
+export interface FaultImpact {
+  readonly family: FaultFamily;
+  /** It takes a node's data, or part of it. */
+  readonly destroys?: boolean;
+}
+
 /** What sees to it that a cluster comes back after faults. */
 export interface Recovery {
   /** A fault is on. */
-  begins(target: string, driver: Pick<FaultDriver, 'family' | 'destroys'>): void;
+  begins(target: string, impact: FaultImpact): void;
   /** Returns what processes did since this was asked last that no fault explains which was on meanwhile. The faults are over. */
   unexplained(): string[];
   /**

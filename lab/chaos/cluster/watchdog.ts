@@ -69,7 +69,7 @@ function guard(program: string, args: readonly string[], output: 'pipe' | 'ignor
 }
 
 /** Watches over the processes of one directory: ends them. */
-export class Guardian {
+export class Watchdog {
   readonly #child: ChildProcess;
 
   constructor(directory: string, keep: boolean) {

@@ -1,5 +1,5 @@
 /**
- * A client without regard, as a program of its own so that it does not slow the run's own clients down from inside:
+ * An abusive client, as a program of its own so that it does not slow the run's own clients down from inside:
  *
  *     node abusive-client.js flood|slow-reader|half-open HOST:PORT PARTITIONS [KEYSPACE]
  *
@@ -23,11 +23,10 @@ import {
   type Request,
   type Session,
 } from '#src/wire/protocol/index.ts';
-import { rawRequest } from '../workload/raw-request.ts';
-import { keysIn } from '../workload/workbench.ts';
+import { keysIn, rawRequest } from '../workload/index.ts';
 
-/** What a client without regard was told. */
-export interface RudeReport {
+/** What an abusive client was told. */
+export interface AbuseReport {
   readonly event: 'report';
   readonly sent: number;
   /** Refused with OVERLOADED. */
@@ -194,7 +193,7 @@ function main([mode = '', address = '', partitions = '1', space = '']: readonly 
   else sayBeginnings(address);
   process.stdin.resume();
   process.stdin.on('end', () => {
-    const report: RudeReport = { event: 'report', sent, refused, wrong, refusedKeys };
+    const report: AbuseReport = { event: 'report', sent, refused, wrong, refusedKeys };
     process.stdout.write(`${JSON.stringify(report)}\n`, () => process.exit(0));
   });
 }

@@ -1,22 +1,22 @@
-/** Faults of clients: they flood, read nothing, or keep connections half open. Each is a process of its own (rude-client.ts). */
+/** Faults of clients: they flood, read nothing, or keep connections half open. Each is a process of its own (abusive-client.ts). */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { RingkeepError } from '#src/common/errors.ts';
+import type { ChaosCluster } from '../cluster/index.ts';
+import type { AbuseReport } from './abusive-client.ts';
 import {
+  type AbuseFacts,
   type ActiveFault,
   ANYWHERE,
   type FaultContext,
   type FaultDriver,
   pick,
-  type RudeFacts,
 } from './fault.ts';
-import type { RudeReport } from './abusive-client.ts';
-import type { ChaosCluster } from '../cluster/target.ts';
 
 const PROGRAM = fileURLToPath(new URL('./abusive-client.js', import.meta.url));
 const EFFECT_MS = 10_000;
-const NOTHING: RudeFacts = { sent: 0, refused: 0, wrong: 0, refusedKeys: [] };
+const NOTHING: AbuseFacts = { sent: 0, refused: 0, wrong: 0, refusedKeys: [] };
 
 /** Resolves with the first line of this event; rejects when there is none in time. */
 function lineOf<T>(child: ChildProcess, event: string, timeoutMs: number): Promise<T> {
@@ -35,10 +35,10 @@ function lineOf<T>(child: ChildProcess, event: string, timeoutMs: number): Promi
   });
 }
 
-async function end(child: ChildProcess): Promise<RudeFacts> {
+async function end(child: ChildProcess): Promise<AbuseFacts> {
   if (child.exitCode !== null || child.signalCode !== null) return NOTHING;
   const gone = once(child, 'exit');
-  const report = lineOf<RudeReport>(child, 'report', 2_000);
+  const report = lineOf<AbuseReport>(child, 'report', 2_000);
   child.stdin!.end();
   const facts = await report.catch(() => NOTHING);
   child.kill('SIGKILL');
@@ -57,15 +57,15 @@ function start(context: FaultContext<ChaosCluster>, mode: string): ActiveFault {
   child.stdin!.on('error', () => {});
   const confirmed = lineOf<{ text: string }>(child, 'effect', EFFECT_MS).then(({ text }) => text);
   confirmed.catch(() => {});
-  let ended: Promise<RudeFacts> | null = null;
-  const rude = (): Promise<RudeFacts> => {
+  let ended: Promise<AbuseFacts> | null = null;
+  const abuse = (): Promise<AbuseFacts> => {
     ended ??= end(child);
     return ended;
   };
   const undo = async (): Promise<void> => {
-    await rude();
+    await abuse();
   };
-  return { target: server.name, cutOff: [], confirmed, undo, rude };
+  return { target: server.name, cutOff: [], confirmed, undo, abuse };
 }
 
 function clientFault(mode: string, text: string): FaultDriver<ChaosCluster> {

@@ -7,8 +7,8 @@ import { existsSync, readdirSync } from 'node:fs';
 import { rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { RingkeepError } from '#src/common/errors.ts';
+import { type ClusterProcess, eventually, STEP_MS } from '../cluster/index.ts';
 import { type ActiveFault, type FaultContext, type FaultDriver, pickNode } from './fault.ts';
-import { type ClusterProcess, eventually, STEP_MS } from '../cluster/process.ts';
 
 const CONFIRM_MS = 10_000;
 const MINUTE_MS = 60_000;

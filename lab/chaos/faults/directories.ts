@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { RingkeepError } from '#src/common/errors.ts';
 import { StoreFiles } from '#src/common/tables/files.ts';
 import { CHECKED_NAME, decodeChecked, tableName } from '#src/common/tables/manifest.ts';
+import { type ClusterProcess, eventually, revive, STEP_MS } from '../cluster/index.ts';
 import {
   type ActiveFault,
   ANYWHERE,
@@ -17,8 +18,6 @@ import {
   pickNode,
   UNMET,
 } from './fault.ts';
-import { type ClusterProcess, eventually, STEP_MS } from '../cluster/process.ts';
-import { revive } from '../cluster/recovery.ts';
 import { bitIn } from './table-parts.ts';
 
 const CONFIRM_MS = 15_000;

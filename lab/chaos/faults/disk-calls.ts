@@ -6,11 +6,16 @@
 import { open, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { RingkeepError } from '#src/common/errors.ts';
+import { type ClusterProcess, eventually } from '../cluster/index.ts';
+import {
+  limitOf,
+  missingPrograms,
+  missingTracing,
+  setLimit,
+  TamperedCalls,
+  type Tampering,
+} from '../os/index.ts';
 import { type ActiveFault, type FaultContext, type FaultDriver, pickNode } from './fault.ts';
-import { type ClusterProcess, eventually } from '../cluster/process.ts';
-import { limitOf, setLimit } from '../os/resource-limits.ts';
-import { TamperedCalls, type Tampering } from '../os/system-calls.ts';
-import { missingPrograms, missingTracing } from '../os/tools.ts';
 
 const CONFIRM_MS = 15_000;
 /** What the write-ahead log is written by; the store's own files are written by `write`, like sockets. */

@@ -1,7 +1,7 @@
 /** Which faults are possible where. */
 import { describe, expect, it } from 'vitest';
-import { DRIVERS, RUNNING_DRIVERS } from './drivers.ts';
 import type { RunningCluster } from '../cluster/running-cluster.ts';
+import { DRIVERS, RUNNING_DRIVERS } from './drivers.ts';
 
 interface Process {
   readonly name: string;

@@ -1,9 +1,10 @@
 /** Every kind of fault that a run can inject without privileges, in the order in which they are listed; by what clusters. */
-import type { FaultDriver } from './fault.ts';
+
 import { CLIENT_FAULTS } from './clients.ts';
 import { CLOCK_FAULTS } from './clocks.ts';
 import { DIRECTORY_FAULTS } from './directories.ts';
 import { DISK_CALL_FAULTS } from './disk-calls.ts';
+import type { FaultDriver } from './fault.ts';
 import { LIMIT_FAULTS } from './limits.ts';
 import { MEMBER_FAULTS } from './members.ts';
 import { PROCESS_FAULTS } from './processes.ts';

@@ -1,16 +1,19 @@
 /**
  * What a fault is to a chaos run: something that is done to a cluster, shows that it took effect, and can be undone. The drivers
- * are in faults/; the run (run.ts) knows nothing else of them.
+ * are beside this file; the run (../run.ts) knows nothing else of them.
  * INVARIANT: `undo` leaves nothing of the fault behind, may be called more than once, and works whatever state its processes are in.
  */
+
 import { RingkeepError } from '#src/common/errors.ts';
 import type { Random } from '#src/common/random.ts';
-import { ledBy, type ProcessCluster } from '../cluster/process-cluster.ts';
-import type { Links } from '../cluster/links.ts';
-import type { ChaosCluster, Member } from '../cluster/target.ts';
-
-/** What a fault is done to. */
-export type FaultFamily = 'links' | 'process' | 'disk' | 'clock' | 'limits' | 'clients' | 'members';
+import {
+  type ChaosCluster,
+  type FaultFamily,
+  type Links,
+  ledBy,
+  type Member,
+  type ProcessCluster,
+} from '../cluster/index.ts';
 
 /** What a driver works with. `C`: the kind of cluster that its fault can be made in. */
 export interface FaultContext<C extends ChaosCluster = ProcessCluster> {
@@ -20,12 +23,12 @@ export interface FaultContext<C extends ChaosCluster = ProcessCluster> {
   /** So long it will be left alone, ms. */
   readonly holdMs: number;
   readonly partitions: number;
-  /** Where clients without regard write. */
+  /** Where abusive clients write. */
   readonly keyspace: string;
 }
 
-/** What clients without regard were told. */
-export interface RudeFacts {
+/** What abusive clients were told. */
+export interface AbuseFacts {
   readonly sent: number;
   /** Refused with OVERLOADED, and of these with another outcome than `not_applied` or without a time to retry after. */
   readonly refused: number;
@@ -44,8 +47,8 @@ export interface ActiveFault {
   readonly confirmed: Promise<string>;
   /** Ends it. Idempotent. */
   undo(): Promise<void>;
-  /** Of clients without regard: ends them, and resolves with what they were told. */
-  rude?(): Promise<RudeFacts>;
+  /** Of abusive clients: ends them, and resolves with what they were told. */
+  abuse?(): Promise<AbuseFacts>;
 }
 
 /** How large a cluster is. */

@@ -4,9 +4,9 @@
  * connections cannot be made, and that the kernels send again.
  */
 import { setTimeout as delay } from 'node:timers/promises';
+import { eventually } from '../cluster/index.ts';
+import { Namespaces, type Rules, type Verdict } from '../os/index.ts';
 import { type ActiveFault, type FaultContext, type FaultDriver, pickNode } from './fault.ts';
-import { Namespaces, type Rules, type Verdict } from '../os/namespaces.ts';
-import { eventually } from '../cluster/process.ts';
 import { SPLIT_SHAPES, type Split, waysAround } from './split-shapes.ts';
 
 const CONFIRM_MS = 5_000;

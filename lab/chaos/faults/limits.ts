@@ -6,10 +6,9 @@ import { readdir, readFile } from 'node:fs/promises';
 import { connect, type Socket } from 'node:net';
 import { RingkeepError } from '#src/common/errors.ts';
 import { parseAddress } from '#src/wire/dial/index.ts';
+import { type ClusterProcess, eventually } from '../cluster/index.ts';
+import { limitOf, missingPrograms, setLimit } from '../os/index.ts';
 import { type ActiveFault, ANYWHERE, type FaultDriver, pickNode } from './fault.ts';
-import { type ClusterProcess, eventually } from '../cluster/process.ts';
-import { limitOf, setLimit } from '../os/resource-limits.ts';
-import { missingPrograms } from '../os/tools.ts';
 
 const CONFIRM_MS = 15_000;
 /** Descriptors beyond those that are open. */

@@ -8,9 +8,8 @@ import { RingkeepError } from '#src/common/errors.ts';
 import type { PartitionRecord } from '#src/common/topology.ts';
 import { grpcConnector, reconnecting } from '#src/wire/dial/index.ts';
 import { type Move, makeHello } from '#src/wire/protocol/index.ts';
-import type { ProcessCluster } from '../cluster/process-cluster.ts';
+import { type ClusterProcess, eventually, type ProcessCluster } from '../cluster/index.ts';
 import { type ActiveFault, ANYWHERE, type FaultDriver, pickNode } from './fault.ts';
-import { type ClusterProcess, eventually } from '../cluster/process.ts';
 
 /** Moves have so long beside other faults, ms. */
 const MOVED_MS = 60_000;
@@ -27,7 +26,7 @@ async function votesOf(cluster: ProcessCluster, { name }: ClusterProcess): Promi
   return records.filter(({ voters }) => voters.some(({ node }) => node === name)).length;
 }
 
-/** Repeats what the router may be away for. */
+/** Duplicates what the router may be away for. */
 function asked(what: string, ask: () => Promise<unknown>): Promise<true> {
   return eventually(
     what,

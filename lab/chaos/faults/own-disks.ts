@@ -3,9 +3,9 @@
  * synced are gone. For clusters whose data directories are on such file systems (mounts.ts).
  */
 import { RingkeepError } from '#src/common/errors.ts';
+import { type ClusterProcess, eventually } from '../cluster/index.ts';
+import { type MemoryDisk, missingMemoryDisk, missingPowerDisk, PowerDisk } from '../os/index.ts';
 import { type ActiveFault, type FaultDriver, pickNode } from './fault.ts';
-import { type MemoryDisk, missingMemoryDisk, missingPowerDisk, PowerDisk } from '../os/mounts.ts';
-import { type ClusterProcess, eventually } from '../cluster/process.ts';
 
 const CONFIRM_MS = 20_000;
 

@@ -1,10 +1,8 @@
 /** Faults of processes: killed, asked to end, paused, stalled; one, all, the router, one after the other. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '#src/common/errors.ts';
+import { type ClusterProcess, processOf, STEP_MS, whenIn } from '../cluster/index.ts';
 import { type ActiveFault, ANYWHERE, type FaultDriver, pickNode } from './fault.ts';
-import { processOf, whenIn } from '../cluster/local-process.ts';
-import type { ClusterProcess } from '../cluster/process.ts';
-import { STEP_MS } from '../cluster/process.ts';
 
 const CONFIRM_MS = 10_000;
 /** How long the event loop stands still at a time, ms. */

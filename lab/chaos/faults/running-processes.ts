@@ -4,9 +4,8 @@
  * INVARIANT: a process is signalled only while it surely is the one that the cluster tells of (local-process.ts).
  */
 import { RingkeepError } from '#src/common/errors.ts';
+import { type RunningCluster, type RunningMember, whenIn } from '../cluster/index.ts';
 import { type ActiveFault, type FaultDriver, pickNode } from './fault.ts';
-import { whenIn } from '../cluster/local-process.ts';
-import type { RunningCluster, RunningMember } from '../cluster/running-cluster.ts';
 
 /** A node that is asked to end hands over for some seconds. */
 const CONFIRM_MS = 20_000;

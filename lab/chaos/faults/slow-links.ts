@@ -1,6 +1,7 @@
 /** Links that are bad rather than gone: late, uneven, narrow, reset, half open, not read from. All of one node's at once. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '#src/common/errors.ts';
+import { deliveredBy, eventually, type Flow, type FlowShape, type Links } from '../cluster/index.ts';
 import {
   type ActiveFault,
   ANYWHERE,
@@ -9,9 +10,6 @@ import {
   linksOf,
   pickNode,
 } from './fault.ts';
-import { deliveredBy, type Flow, type FlowShape } from '../cluster/link-proxy.ts';
-import type { Links } from '../cluster/links.ts';
-import { eventually } from '../cluster/process.ts';
 
 const CONFIRM_MS = 5_000;
 

@@ -2,14 +2,10 @@
  * The usual shapes of splits of a network: which processes do not hear which others. Only the choice; what cuts is in splits.ts
  * (proxies) and kernel-links.ts (packets).
  */
-import { quorumSize } from '#src/common/topology.ts';
-import { ANYWHERE, type FaultContext, type FaultDriver, pickNode, pickSome } from './fault.ts';
 
-/** One direction between two processes, by their names. */
-export interface Way {
-  readonly from: string;
-  readonly to: string;
-}
+import { quorumSize } from '#src/common/topology.ts';
+import type { Way } from '../cluster/index.ts';
+import { ANYWHERE, type FaultContext, type FaultDriver, pickNode, pickSome } from './fault.ts';
 
 /** A split that was chosen. */
 export interface Split {

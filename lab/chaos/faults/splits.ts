@@ -4,6 +4,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '#src/common/errors.ts';
+import { deliveredBy, eventually, type Flow } from '../cluster/index.ts';
 import {
   type ActiveFault,
   ANYWHERE,
@@ -12,8 +13,6 @@ import {
   linksOf,
   pickNode,
 } from './fault.ts';
-import { deliveredBy, type Flow } from '../cluster/link-proxy.ts';
-import { eventually } from '../cluster/process.ts';
 import { SPLIT_SHAPES, type SplitShape } from './split-shapes.ts';
 
 const CONFIRM_MS = 5_000;

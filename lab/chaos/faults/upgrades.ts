@@ -6,9 +6,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '#src/common/errors.ts';
 import { PROTOCOL_MAX } from '#src/common/limits.ts';
-import type { ProcessCluster } from '../cluster/process-cluster.ts';
+import { type ClusterProcess, eventually, type ProcessCluster, STEP_MS } from '../cluster/index.ts';
 import { ANYWHERE, type FaultDriver } from './fault.ts';
-import { type ClusterProcess, eventually, STEP_MS } from '../cluster/process.ts';
 
 const EARLIER = PROTOCOL_MAX - 1;
 const CONFIRM_MS = 10_000;

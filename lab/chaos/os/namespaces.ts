@@ -7,8 +7,7 @@
  */
 import { readlinkSync } from 'node:fs';
 import { assert } from '#src/common/errors.ts';
-import type { Way } from '../faults/split-shapes.ts';
-import type { Launch } from '../cluster/process.ts';
+import type { Launch, Way } from '../cluster/index.ts';
 import { missingPrograms, missingRoot, runProgram } from './tools.ts';
 
 const BRIDGE = 'ringkeep0';

@@ -8,7 +8,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { HistoryOutput } from '#src/common/history.ts';
 import { CLIENT_ID_BYTES } from '#src/common/limits.ts';
 import type { Receipt, Reply } from '#src/wire/protocol/index.ts';
-import { OneNode } from './node-client.ts';
+import { NodeClient } from './node-client.ts';
 import { nowUs, VERIFY_MS, type Workbench, type Workload } from './workbench.ts';
 
 const LANES = 2;
@@ -19,9 +19,9 @@ const ANSWER_MS = 250;
 const POLL_MS = 5;
 
 /** One client that speaks to all nodes and leaves nothing to chance. */
-class Repeater {
+class Duplicator {
   readonly #clientId = randomBytes(CLIENT_ID_BYTES);
-  readonly #sessions = new Map<string, OneNode>();
+  readonly #sessions = new Map<string, NodeClient>();
   readonly #addresses: readonly string[];
   #sequence = 0;
   /** Of each key's partition: a leader tells it before it opens a session for deduplication. */
@@ -38,10 +38,10 @@ class Repeater {
     return this.#clientId.toString('hex');
   }
 
-  #session(address: string): OneNode {
+  #session(address: string): NodeClient {
     const known = this.#sessions.get(address);
     if (known !== undefined && !known.ended) return known;
-    const fresh = new OneNode(address, this.#keyspace, this.#clientId);
+    const fresh = new NodeClient(address, this.#keyspace, this.#clientId);
     this.#sessions.set(address, fresh);
     return fresh;
   }
@@ -78,21 +78,21 @@ class Repeater {
 }
 
 /** Each increment is sent until it is acknowledged, and then once more: it counts once, and is answered the same. */
-export class Repeats implements Workload {
+export class Duplicates implements Workload {
   readonly name = 'repeats';
   readonly text = 'a request that is sent again takes effect once, and is answered as at first';
-  #repeaters: Repeater[] = [];
+  #repeaters: Duplicator[] = [];
 
   start(bench: Workbench): void {
     // It needs nodes that are reached from here.
     if (bench.options.nodes.length === 0) return;
     const keys = bench.keysOf('repeat', 1);
-    this.#repeaters = Array.from({ length: LANES }, () => new Repeater(bench.options));
+    this.#repeaters = Array.from({ length: LANES }, () => new Duplicator(bench.options));
     for (const repeater of this.#repeaters)
       bench.lane(() => this.#step(bench, repeater, bench.pick(keys)), bench.options.paceMs * 2);
   }
 
-  async #step(bench: Workbench, repeater: Repeater, key: string): Promise<void> {
+  async #step(bench: Workbench, repeater: Duplicator, key: string): Promise<void> {
     repeater.next();
     const call = nowUs();
     let first: Receipt | null = null;
@@ -125,7 +125,7 @@ function outputOf({ version, counter }: Receipt): HistoryOutput {
 
 function record(
   bench: Workbench,
-  { name }: Repeater,
+  { name }: Duplicator,
   key: string,
   call: number,
   output: HistoryOutput,

@@ -5,7 +5,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { PutOptions } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
-import { HASTY } from '../figures.ts';
 import { describeHeld, heldBy } from './node-client.ts';
 import { VERIFY_MS, type Workbench, type Workload } from './workbench.ts';
 
@@ -28,6 +27,12 @@ export class Inserts implements Workload {
   /** With the version that was told, 0: none was. */
   readonly #acknowledged = new Map<string, number>();
   readonly #refused: string[] = [];
+  readonly #hastyPrefix: string;
+
+  /** `hastyPrefix`: of the keys whose inserts have little time, by which figures of availability leave them out. */
+  constructor(hastyPrefix: string) {
+    this.#hastyPrefix = hastyPrefix;
+  }
 
   start(bench: Workbench): void {
     for (let lane = 0; lane < LANES; lane += 1) bench.lane(() => this.#step(bench, lane));
@@ -43,7 +48,7 @@ export class Inserts implements Workload {
     this.#count += 1;
     const [least, most] = HASTY_MS;
     const timeoutMs = least + bench.options.random.integer(most - least);
-    return this.#insert(bench, lane, `${HASTY}${this.#count}`, { timeoutMs });
+    return this.#insert(bench, lane, `${this.#hastyPrefix}${this.#count}`, { timeoutMs });
   }
 
   async #insert(bench: Workbench, lane: number, key: string, options: PutOptions): Promise<void> {

@@ -15,7 +15,7 @@ import {
 import { RingkeepError } from '#src/common/errors.ts';
 
 /** What workloads call of a client. */
-export type SpaceClient = Pick<
+export type KeyspaceClient = Pick<
   RingkeepClient,
   | 'put'
   | 'get'
@@ -39,7 +39,7 @@ const ROUNDS_MAX = 5;
  * Returns a client's operations in a keyspace; the empty name is the default keyspace. Writes are acknowledged at `quorum` if they do
  * not say, whatever the cluster has as its default.
  */
-export function inKeyspace(client: RingkeepClient, name: string): SpaceClient {
+export function inKeyspace(client: RingkeepClient, name: string): KeyspaceClient {
   if (name === '') return client;
   const space = client.keyspace(name, { ack: 'quorum' });
   return {

@@ -33,7 +33,7 @@ export interface Held {
 }
 
 /** A session with one node. */
-export class OneNode {
+export class NodeClient {
   /** The session is over; it does not come back. */
   ended = false;
   readonly #open = new Map<number, (reply: Reply) => void>();
@@ -144,7 +144,7 @@ export async function heldBy(
   keyspace: string,
   keys: readonly string[],
 ): Promise<(Held | null)[][]> {
-  const nodes = addresses.map((address) => new OneNode(address, keyspace));
+  const nodes = addresses.map((address) => new NodeClient(address, keyspace));
   try {
     return await Promise.all(nodes.map((node) => node.held(keys)));
   } finally {

@@ -1,5 +1,5 @@
 /**
- * A workload on watches and scans: keys of its own are written, and followers are told each change of them once, in order, whatever happens to leaders and
+ * A workload on watches and scans: keys of its own are written, and watchers are told each change of them once, in order, whatever happens to leaders and
  * connections; one of them goes on from its token again and again, one begins anew with the state. Scans have every key that is there, once, in order.
  */
 import { setTimeout as delay } from 'node:timers/promises';
@@ -20,7 +20,7 @@ const POLL_MS = 100;
 type Habit = 'steady' | 'relayed' | 'anew';
 
 /** One who follows all keys. */
-class Follower {
+class Watcher {
   /** Value by version, for each key. */
   readonly told = new Map<string, Map<number, string>>();
   /** It has begun with a state, and was not told what had made it: so it is meant to, or the log had no more of what came next. */
@@ -80,22 +80,22 @@ class Follower {
   }
 }
 
-/** Followers and scans. */
-export class Followers implements Workload {
+/** Watchers and scans. */
+export class Watchers implements Workload {
   readonly name = 'followers';
   readonly text = 'watches tell every change once and in order, scans have every key once';
   readonly #written = new Map<string, Map<number, string>>();
   readonly #refused = new Set<string>();
   /** Keys that are deleted now and then: scans may have them or not. */
   #mortal = new Set<string>();
-  readonly #followers = [new Follower('steady'), new Follower('relayed'), new Follower('anew')];
+  readonly #watchers = [new Watcher('steady'), new Watcher('relayed'), new Watcher('anew')];
   readonly #following: Promise<void>[] = [];
-  /** Followers that are there: before all are, nothing is written. */
-  readonly #begun = new Set<Follower>();
+  /** Watchers that are there: before all are, nothing is written. */
+  readonly #begun = new Set<Watcher>();
 
   start(bench: Workbench): void {
-    for (const [lane, follower] of this.#followers.entries())
-      this.#following.push(follower.run(bench, lane, () => this.#begun.add(follower)));
+    for (const [lane, watcher] of this.#watchers.entries())
+      this.#following.push(watcher.run(bench, lane, () => this.#begun.add(watcher)));
     const keys = bench.keysOf(PREFIX.slice(0, -1), 1);
     this.#mortal = new Set(keys.filter((_, at) => at % 2 === 1));
     for (let lane = 0; lane < WRITERS; lane += 1)
@@ -104,7 +104,7 @@ export class Followers implements Workload {
   }
 
   async #write(bench: Workbench, lane: number, key: string): Promise<void> {
-    if (this.#begun.size < this.#followers.length) return;
+    if (this.#begun.size < this.#watchers.length) return;
     const isDelete = this.#mortal.has(key) && bench.chance(0.2);
     const value = isDelete ? 'delete' : bench.value();
     try {
@@ -138,18 +138,18 @@ export class Followers implements Workload {
     for (const key of this.#written.keys()) await bench.client(0).get(key, { timeoutMs: VERIFY_MS });
     const deadline = performance.now() + TOLD_MS;
     while (
-      this.#followers.some((follower) => this.#missing(follower).length > 0) &&
+      this.#watchers.some((watcher) => this.#missing(watcher).length > 0) &&
       performance.now() < deadline
     )
       await delay(POLL_MS);
-    for (const follower of this.#followers) follower.end();
+    for (const watcher of this.#watchers) watcher.end();
     await Promise.all(this.#following);
-    for (const follower of this.#followers) this.#judge(bench, follower);
+    for (const watcher of this.#watchers) this.#judge(bench, watcher);
     await this.#scan(bench);
   }
 
-  /** Acknowledged writes that a follower was not told of; only the last of each key, if it has skipped others. */
-  #missing({ told, hasSkipped }: Follower): string[] {
+  /** Acknowledged writes that a watcher was not told of; only the last of each key, if it has skipped others. */
+  #missing({ told, hasSkipped }: Watcher): string[] {
     return [...this.#written].flatMap(([key, versions]) => {
       const all = [...versions].sort(([one], [other]) => one - other);
       const due = hasSkipped ? all.slice(-1).filter(([, value]) => value !== 'delete') : all;
@@ -159,10 +159,10 @@ export class Followers implements Workload {
     });
   }
 
-  #judge(bench: Workbench, follower: Follower): void {
-    for (const what of this.#missing(follower))
+  #judge(bench: Workbench, watcher: Watcher): void {
+    for (const what of this.#missing(watcher))
       bench.breach('ranges', what, 'was acknowledged, and a watch has not told it');
-    for (const [key, versions] of follower.told) {
+    for (const [key, versions] of watcher.told) {
       bench.held('ranges', versions.size);
       for (const value of versions.values())
         if (this.#refused.has(value))

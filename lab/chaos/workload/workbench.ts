@@ -9,7 +9,7 @@ import { RingkeepError } from '#src/common/errors.ts';
 import { partitionOf } from '#src/common/hash.ts';
 import type { HistoryEvent } from '#src/common/history.ts';
 import type { Random } from '#src/common/random.ts';
-import { inKeyspace, type SpaceClient } from './keyspace.ts';
+import { inKeyspace, type KeyspaceClient } from './keyspace.ts';
 
 /** Promises of docs/GUARANTEES.md, the levels of reads of docs/CONSISTENCY.md that promise less, and that faults pass. */
 export type Guarantee =
@@ -80,7 +80,7 @@ export class Workbench {
   /** Acknowledgements by guarantee that they were held against, so that it is known what was exercised. */
   readonly exercised = new Map<Guarantee, number>();
   readonly #connected: RingkeepClient[] = [];
-  #clients: SpaceClient[] = [];
+  #clients: KeyspaceClient[] = [];
   /** As histories name them: the clients that go to leaders directly. */
   readonly direct = new Set<string>();
   readonly #lanes: Promise<void>[] = [];
@@ -114,7 +114,7 @@ export class Workbench {
   }
 
   /** Client of a lane. */
-  client(lane: number): SpaceClient {
+  client(lane: number): KeyspaceClient {
     return this.#clients[lane % this.#clients.length]!;
   }
 
@@ -130,7 +130,7 @@ export class Workbench {
   }
 
   /**
-   * Repeats `step` until the lanes are stopped, with pauses. An operation that fails is in the history and no trouble of the
+   * Duplicates `step` until the lanes are stopped, with pauses. An operation that fails is in the history and no trouble of the
    * lane's, except that another error than RingkeepError ends the run.
    */
   lane(step: () => Promise<unknown>, paceMs = this.options.paceMs): void {

@@ -1,0 +1,6 @@
+/** What the operating system offers to make faults with: mounts, network namespaces, resource limits, strace. */
+export { MemoryDisk, missingMemoryDisk, missingPowerDisk, PowerDisk } from './mounts.ts';
+export { Namespaces, type Rules, type Verdict } from './namespaces.ts';
+export { limitOf, setLimit } from './resource-limits.ts';
+export { TamperedCalls, type Tampering } from './system-calls.ts';
+export { missingPrograms, missingTracing } from './tools.ts';
