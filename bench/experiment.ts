@@ -1,5 +1,5 @@
 /**
- * The course of a benchmark: the cluster, the client processes, the load, then runs: one after the other at one rate, or at
+ * A benchmark from its start to its end: the cluster, the client processes, the load, then runs: one after the other at one rate, or at
  * rising rates up to the knee. Decides nothing about figures; that is report/.
  * INVARIANT: whatever happens, no process that was started here is left.
  */
@@ -9,9 +9,9 @@ import { percentileMs } from './load/histogram.ts';
 import type { Job, RunPlan } from './load/messages.ts';
 import { monotonicMs } from './load/monotonic.ts';
 import type { Progress } from './progress.ts';
-import { mergeRuns, type Step } from './report/document.ts';
 import type { RunEvent } from './report/events.ts';
 import { nextRate, type SweepPoint } from './report/knee.ts';
+import { mergeRuns, type Step } from './report/merge.ts';
 import { RunCollector, type RunResult } from './report/run-result.ts';
 import { attachCluster, type ClusterUnderTest, spawnCluster } from './servers/cluster.ts';
 import { judgeFailover, type Kill, killDuring } from './servers/failover.ts';
@@ -56,7 +56,7 @@ const LEAD_MS = 200;
 const GUESSED_RATE = 20_000;
 const LOAD_IN_FLIGHT = 256;
 
-class Course {
+class Benchmark {
   readonly #settings: Settings;
   readonly #cluster: ClusterUnderTest;
   readonly #clients: Clients;
@@ -246,11 +246,11 @@ export async function runExperiment(
     ? spawnCluster(settings.spawn, stopped)
     : attachCluster(settings.url, settings.servers));
   const clients = warmClients ?? new Clients(settings.processes);
-  const course = new Course(settings, cluster, clients, progress, during);
+  const benchmark = new Benchmark(settings, cluster, clients, progress, during);
   const work = async (): Promise<Experiment> => {
     await clients.connect(jobOf(settings, cluster.url));
-    const load = settings.load ? await course.load() : null;
-    return { startedAt, cluster: await factsOf(cluster), load, steps: await course.steps() };
+    const load = settings.load ? await benchmark.load() : null;
+    return { startedAt, cluster: await factsOf(cluster), load, steps: await benchmark.steps() };
   };
   try {
     return await unlessStopped(work(), stopped);

@@ -2,11 +2,11 @@
  * The result of a comparison as one JSON document, which is also what its tables are made of. Its shape is described in
  * docs/BENCHMARKS.md: fields are added, never renamed or removed while `format` stays the same. Latencies are in ms.
  */
-import type { Circumstances as Made } from '../study/runner.ts';
+
 import { type Spread, spreadOf, spreadText } from '../report/spread.ts';
 import { textTable } from '../report/table.ts';
 import { machineWarnings } from '../report/warnings.ts';
-import type { Machine } from '../servers/machine.ts';
+import type { Machine, Circumstances as Made } from '../servers/machine.ts';
 import type { Comparison, RoundFailure } from './measure.ts';
 import {
   type Figures,
@@ -21,15 +21,9 @@ import {
   type SystemName,
   VALUE_BYTES,
 } from './measurements.ts';
+import type { SkippedSystem } from './system.ts';
 
 export const FORMAT = 1;
-
-/** A system that could not take part. */
-export interface SkippedSystem {
-  readonly system: SystemName;
-  readonly missing: readonly string[];
-  readonly install: string;
-}
 
 export interface ComparedSystem {
   readonly name: SystemName;

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
+import { orderOf } from '../study/cases.ts';
 import {
   estimateSeconds,
   type Figures,
   isMet,
   MEASUREMENTS,
   type Measured,
-  orderOf,
   RATIOS,
   ratioOver,
   SYSTEMS,

@@ -143,12 +143,6 @@ export function ratioOver(
   return { ...spread, byRound, met: isMet(plan, spread.median) };
 }
 
-/** Returns the systems of a round, each round beginning with another one: nobody is always first. */
-export function orderOf(systems: readonly SystemName[], round: number): SystemName[] {
-  const from = (round - 1) % Math.max(1, systems.length);
-  return [...systems.slice(from), ...systems.slice(0, from)];
-}
-
 /** How long and how often. */
 export interface Pace {
   readonly rounds: number;

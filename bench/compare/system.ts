@@ -8,9 +8,15 @@ import { delimiter, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '#src/common/errors.ts';
 import { monotonicMs } from '../load/monotonic.ts';
-import type { SkippedSystem } from './document.ts';
 import type { Figures, Measurement, Pace, SystemName } from './measurements.ts';
 import type { Processes } from './processes.ts';
+
+/** A system that could not take part. */
+export interface SkippedSystem {
+  readonly system: SystemName;
+  readonly missing: readonly string[];
+  readonly install: string;
+}
 
 /** What a system is given for one round. */
 export interface Host {

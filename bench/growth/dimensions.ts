@@ -2,7 +2,7 @@
  * What grows, and through which sizes: one dimension at a time, all others stay at `BASE`. No figures here, and nothing that
  * runs.
  */
-import type { Size } from '../study/testbed.ts';
+import type { Size } from '../study/index.ts';
 
 /** Dimensions that are measured unless others are asked for, in this order. */
 export const DIMENSIONS = ['keys', 'partitions', 'values', 'nodes', 'inflight'] as const;

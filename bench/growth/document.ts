@@ -3,12 +3,10 @@
  * in docs/BENCHMARKS.md: fields are added, never renamed or removed while `format` stays the same. A dimension that is measured
  * again replaces its former result; the others stay, each with what it was measured with.
  */
-import { formatNumber } from '#lab/report/chart.ts';
-import type { Circumstances as Made } from '../study/runner.ts';
+import { formatNumber } from '#lab/report/index.ts';
 import { textTable } from '../report/table.ts';
-import type { Machine } from '../servers/machine.ts';
-import type { Pace, Size } from '../study/testbed.ts';
-import type { PointFailure } from './measure.ts';
+import type { Machine, Circumstances as Made } from '../servers/machine.ts';
+import type { Pace, Size } from '../study/index.ts';
 import { DIMENSIONS, type Dimension } from './dimensions.ts';
 import { type Figures, type MeasuredPoint, OPERATIONS, type WorstStorage } from './figures.ts';
 import type { NodeMemory } from './memory.ts';
@@ -19,6 +17,12 @@ export const FORMAT = 1;
 /** What a part was measured with. */
 export interface Circumstances extends Made {
   readonly options: Pace & { readonly quick: boolean };
+}
+
+/** A point that could not be measured. */
+export interface PointFailure {
+  readonly x: number;
+  readonly message: string;
 }
 
 export interface DimensionResult extends Circumstances {

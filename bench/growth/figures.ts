@@ -5,7 +5,7 @@
 import { latencyOf } from '../load/histogram.ts';
 import type { RunResult } from '../report/run-result.ts';
 import type { ServerSample } from '../servers/sample.ts';
-import type { Loaded } from '../study/testbed.ts';
+import type { Loaded } from '../study/index.ts';
 import type { Point } from './dimensions.ts';
 
 /** One run of puts, or of gets. Null: the servers could not be looked at (not on Linux), or nothing succeeded. */

@@ -1,57 +1,70 @@
 /**
- * The course of growth: for every dimension its points, smallest first, each a run of puts and a run of gets on a cluster of
- * its own, or on one that grows with it. What fails is noted, and the next point starts anew.
- * INVARIANT: one cluster runs at a time.
+ * How growth is measured. The cases of a dimension are its points (dimensions.ts), each a run of puts and a run of gets; what fails is
+ * noted. Memory is one case with one long run.
  */
-import { messageOf } from '../study/runner.ts';
-import { type Host, Session } from '../study/testbed.ts';
-import type { Dimension, Point } from './dimensions.ts';
+import { noteCircumstances } from '../servers/machine.ts';
+import { type Host, runCases, type Testbed } from '../study/index.ts';
+import { BASE, type Dimension, type Point, pointsOf } from './dimensions.ts';
+import {
+  type Circumstances,
+  type DimensionResult,
+  dimensionResult,
+  type MemoryResult,
+  type PointFailure,
+  progressText,
+} from './document.ts';
 import { figuresOf, type MeasuredPoint, worstOf } from './figures.ts';
+import { memoryOf } from './memory.ts';
 
-/** A point that could not be measured. */
-export interface PointFailure {
-  readonly x: number;
-  readonly message: string;
-}
+type GrowthHost = Host<Circumstances['options']>;
 
-async function measure(session: Session, point: Point): Promise<MeasuredPoint> {
-  const load = await session.load(point);
-  const puts = figuresOf(await session.run(point, 1));
-  const gets = figuresOf(await session.run(point, 0));
-  const storage = worstOf([...(await session.storage()).values()]);
+const HALF = 0.5;
+
+async function measurePoint(testbed: Testbed, point: Point, { say }: Host): Promise<MeasuredPoint> {
+  const load = await testbed.load(point);
+  const puts = figuresOf(await testbed.run(point, 1));
+  const gets = figuresOf(await testbed.run(point, 0));
+  const storage = worstOf([...(await testbed.storage()).values()]);
   const { x, records, valueBytes, partitions, nodes, inFlight } = point;
-  return { x, records, valueBytes, partitions, nodes, inFlight, load, puts, gets, storage };
+  const measured = { x, records, valueBytes, partitions, nodes, inFlight, load, puts, gets, storage };
+  say(progressText(measured));
+  return measured;
 }
 
-/** Measures the points of a dimension; `measured` is told of each. Rejects only when stopped. */
-export async function growAlong(
-  points: readonly Point[],
-  host: Host,
-  measured: (dimension: Dimension, point: MeasuredPoint) => void,
-): Promise<PointFailure[]> {
+/** Measures the points of a dimension, smallest first. Rejects only when stopped. */
+export async function measureDimension(
+  dimension: Dimension,
+  keysMax: number,
+  host: GrowthHost,
+): Promise<DimensionResult> {
+  const told = noteCircumstances(host.directory);
+  host.say(`growth by ${dimension}`);
+  host.say(progressText(null));
   const failures: PointFailure[] = [];
-  let session: Session | null = null;
-  const end = async (): Promise<void> => {
-    const ending = session;
-    session = null;
-    await ending?.close();
-  };
-  try {
-    for (const point of points) {
-      host.stopped.throwIfAborted();
-      try {
-        if (!point.goesOn) await end();
-        session ??= await Session.open(point, host);
-        measured(point.dimension, await measure(session, point));
-      } catch (error) {
-        host.stopped.throwIfAborted();
-        await end();
-        failures.push({ x: point.x, message: messageOf(error) });
-        host.say(`${point.dimension} ${point.x} failed: ${messageOf(error)}`);
-      }
-    }
-    return failures;
-  } finally {
-    await end();
-  }
+  const points = await runCases(
+    pointsOf(dimension, keysMax, host.pace.quick),
+    host,
+    (testbed, point) => measurePoint(testbed, point, host),
+    ({ x }, error) => failures.push({ x, message: host.failed(`${dimension} ${x}`, error) }),
+  );
+  return dimensionResult(dimension, points, failures, { ...told(), options: host.pace });
+}
+
+/** Loads a cluster, keeps it under full load, and watches the memory of its nodes. */
+export async function measureMemory(
+  records: number,
+  minutes: number,
+  host: GrowthHost,
+): Promise<MemoryResult> {
+  const told = noteCircumstances(host.directory);
+  host.say(`memory: loading ${records} records`);
+  const [result] = await runCases([{ ...BASE, records }], host, async (testbed, size) => {
+    const loadSeconds = (await testbed.load(size))?.seconds ?? 0;
+    host.say(`memory: loaded in ${loadSeconds.toFixed(0)} s; ${minutes} minutes of load`);
+    const run = await testbed.run(size, HALF, { durationMs: minutes * 60_000 });
+    const storage = worstOf([...(await testbed.storage()).values()]);
+    const measured = { loadSeconds, figures: figuresOf(run), storage, byNode: memoryOf(run.servers) };
+    return { ...told(), options: host.pace, ...size, minutes, ...measured };
+  });
+  return result!;
 }

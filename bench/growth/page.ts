@@ -2,8 +2,7 @@
  * Growth as a page: per dimension the figures as a table, what grows faster than it should, and a chart of each figure; the
  * memory of the long run over time.
  */
-import { type Chart, formatNumber, type Line } from '#lab/report/chart.ts';
-import { escapeHtml, renderPage } from '#lab/report/page.ts';
+import { type Chart, escapeHtml, formatNumber, type Line, renderPage } from '#lab/report/index.ts';
 import { htmlFigure, htmlTable, machineHtml, madeHtml } from '../report/html.ts';
 import {
   type Circumstances,

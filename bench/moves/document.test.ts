@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { createHistogram, recordMs } from '../load/histogram.ts';
 import type { RunResult } from '../report/run-result.ts';
-import type { Change, MovesPace, MovesResults, Phase } from './measure.ts';
 import { createDocument, documentText } from './document.ts';
+import type { Change, MovesPace, MovesResults, Phase } from './measure.ts';
 import { chartOf, renderMoves } from './page.ts';
 
 const PACE: MovesPace = {

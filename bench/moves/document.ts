@@ -2,15 +2,13 @@
  * The results of the measurement of moves as one JSON document, which is also what its table and its page are made of. Its shape is
  * described in docs/BENCHMARKS.md: fields are added, never renamed or removed while `format` stays the same. Latencies in ms.
  */
-import { formatNumber } from '#lab/report/chart.ts';
+import { formatNumber } from '#lab/report/index.ts';
 import { formatBytes } from '#src/common/format.ts';
 import { curveOf, latencyOf } from '../load/histogram.ts';
-import type { Circumstances } from '../study/runner.ts';
-import { mergeRuns, sumCounts } from '../report/document.ts';
-import { mergeFailures } from '../report/run-result.ts';
+import { errorsOf, mergeRuns } from '../report/merge.ts';
 import { textTable } from '../report/table.ts';
 import { machineWarnings } from '../report/warnings.ts';
-import type { Machine } from '../servers/machine.ts';
+import type { Circumstances, Machine } from '../servers/machine.ts';
 import type { Change, MeasuredPhase, MovesPace, MovesResults, Phase } from './measure.ts';
 
 export const FORMAT = 1;
@@ -63,12 +61,9 @@ export interface MovesDocument extends Circumstances {
 function showPhase({ phase, windows }: MeasuredPhase): ShownPhase {
   const { throughput, all } = mergeRuns(windows);
   const { p50: p50Ms, p99: p99Ms, p999: p999Ms, max: maxMs } = latencyOf(all);
-  const { failed, abandoned } = sumCounts(windows);
-  const failures = mergeFailures(windows.map((window) => window.failures));
   return {
     ...{ phase, windows: windows.length, throughput, p50Ms, p99Ms, p999Ms, maxMs },
-    errors: failed + abandoned,
-    failures: failures.map(({ kind, code, outcome, count }) => `${count} ${kind}: ${code}, ${outcome}`),
+    ...errorsOf(windows),
     curve: curveOf(all),
   };
 }

@@ -1,8 +1,9 @@
 /**
- * The course of the measurement of moves: a cluster of three nodes becomes one of five and one of three again, by what
+ * How moves are measured: a cluster of three nodes becomes one of five and one of three again, by what
  * `ringkeep scale` does, while clients go on at half of what the smaller of both sizes can take. The load is measured in windows, one
  * after the other: some on the quiet cluster at each size, then as many as a change of size lasts.
  */
+
 import { setTimeout as delay } from 'node:timers/promises';
 import { statusAt } from '#src/cli/common-options.ts';
 import type { ShownMoves } from '#src/cli/shown-moves.ts';
@@ -11,10 +12,10 @@ import { connect } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { percentileMs } from '../load/histogram.ts';
 import { monotonicMs } from '../load/monotonic.ts';
-import { mergeRuns } from '../report/document.ts';
 import { findKnee, nextRate, type SweepPlan, type SweepPoint } from '../report/knee.ts';
+import { mergeRuns } from '../report/merge.ts';
 import type { RunResult } from '../report/run-result.ts';
-import { type Host, type Pace, Session, type Size } from '../study/testbed.ts';
+import { type Host, type Pace, runCases, type Size, type Testbed } from '../study/index.ts';
 
 /** Sizes of the cluster: the one that it has, the one that it grows to. */
 export const SMALL = 3;
@@ -81,21 +82,22 @@ function sizeOf({ records, valueBytes, partitions }: MovesPace): Size {
   return { records, valueBytes, partitions, nodes: SMALL, inFlight: CLOSED_IN_FLIGHT };
 }
 
-class Course {
-  readonly #host: Host & { readonly pace: MovesPace };
-  readonly #session: Session;
+/** The one case: its phases follow each other on the same cluster. */
+class Resizing {
+  readonly #host: Host<MovesPace>;
+  readonly #testbed: Testbed;
   readonly #phases: MeasuredPhase[] = [];
   readonly #changes: Change[] = [];
 
-  constructor(host: Host & { readonly pace: MovesPace }, session: Session) {
+  constructor(host: Host<MovesPace>, testbed: Testbed) {
     this.#host = host;
-    this.#session = session;
+    this.#testbed = testbed;
   }
 
   async run(): Promise<MovesResults> {
     const { pace, say } = this.#host;
-    await this.#session.load(sizeOf(pace));
-    await this.#session.cluster.whole();
+    await this.#testbed.load(sizeOf(pace));
+    await this.#testbed.cluster.whole();
     const knees: Knee[] = [];
     if (pace.rate === null) {
       knees.push(await this.#knee(SMALL));
@@ -116,7 +118,7 @@ class Course {
     const { pace } = this.#host;
     const open = { rate, inFlightMax: OPEN_IN_FLIGHT * pace.processes };
     const warmUp = warm ? {} : { warmUpMs: 0 };
-    return this.#session.run(sizeOf(pace), pace.putShare, { ...open, ...warmUp }, async () => {});
+    return this.#testbed.run(sizeOf(pace), pace.putShare, { ...open, ...warmUp }, async () => {});
   }
 
   async #knee(nodes: number): Promise<Knee> {
@@ -185,12 +187,12 @@ class Course {
   }
 
   #scale(nodes: number): Promise<ShownMoves> {
-    return scaleTo(this.#session.cluster.dataDirectory!, nodes);
+    return scaleTo(this.#testbed.cluster.dataDirectory!, nodes);
   }
 
   /** Bytes that each node that runs has received in snapshots since its start. */
   async #received(): Promise<Map<string, number>> {
-    const { nodes } = await this.#session.cluster.status();
+    const { nodes } = await this.#testbed.cluster.status();
     const bytes = new Map<string, number>();
     for (const { id, address, alive } of nodes) {
       if (!alive) continue;
@@ -204,7 +206,7 @@ class Course {
   /** Bytes of a replica, of about: by the rows of a page of one of them. */
   async #replicaBytes(): Promise<number> {
     const { records, partitions } = this.#host.pace;
-    const client = connect(this.#session.cluster.url);
+    const client = connect(this.#testbed.cluster.url);
     try {
       for await (const { rows } of client.pages({ partition: 0 })) {
         const bytes = rows.reduce(
@@ -222,11 +224,7 @@ class Course {
 }
 
 /** Measures it. Rejects with RingkeepError, or when it is stopped, and leaves nothing. */
-export async function measureMoves(host: Host & { readonly pace: MovesPace }): Promise<MovesResults> {
-  const session = await Session.open(sizeOf(host.pace), host);
-  try {
-    return await new Course(host, session).run();
-  } finally {
-    await session.close();
-  }
+export async function measureMoves(host: Host<MovesPace>): Promise<MovesResults> {
+  const [results] = await runCases([sizeOf(host.pace)], host, (testbed) => new Resizing(host, testbed).run());
+  return results!;
 }

@@ -1,21 +1,11 @@
 /** The measurement of moves as a page: the load before, while and after replicas move, and what was copied. */
-import type { Chart } from '#lab/report/chart.ts';
-import { escapeHtml, renderPage } from '#lab/report/page.ts';
-import { htmlFigure, htmlTable, machineHtml, madeHtml } from '../report/html.ts';
+import { type Chart, escapeHtml, renderPage } from '#lab/report/index.ts';
+import { htmlFigure, htmlTable, machineHtml, madeHtml, paragraph, percentileChart } from '../report/html.ts';
 import { COLUMNS, changeText, type MovesDocument, paceText, rowOf, verdictText } from './document.ts';
 
 /** Returns the chart: a curve per phase. */
 export function chartOf({ phases }: MovesDocument): Chart {
-  return {
-    title: 'Latency by percentile',
-    x: { label: 'percentile', kind: 'percentile', format: (value) => `${value}` },
-    y: { label: 'ms', kind: 'log' },
-    lines: phases.map(({ phase, curve }) => ({ name: phase, points: curve })),
-  };
-}
-
-function paragraph(kind: 'ok' | 'illegal' | 'unknown', text: string): string {
-  return `<p class="${kind}">${escapeHtml(text)}</p>`;
+  return percentileChart(phases.map(({ phase, curve }) => ({ name: phase, points: curve })));
 }
 
 /** Returns the page of a document. */

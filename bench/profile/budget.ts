@@ -19,22 +19,22 @@ export interface CpuProfile {
 export type ProcessKind = 'node' | 'router' | 'client' | 'other';
 
 const MARKS: readonly (readonly [ProcessKind, RegExp])[] = [
-  ['node', /\/dist\/node\/core\/leadership\.js$/],
-  ['router', /\/dist\/router\/proxy\.js$/],
+  ['node', /\/dist\/node\/core\/.*leadership\.js$/],
+  ['router', /\/dist\/router\/proxy\b/],
   ['client', /\/dist\/bench\/load\/loop\.js$/],
 ];
 
 /** By the first match of the file, or of the function's name where there is no file. */
 const PARTS: readonly (readonly [string, RegExp])[] = [
   ['core', /\/dist\/node\/core\//],
-  ['WAL', /\/dist\/node\/wal\/|\/dist\/common\/node-disk\.js$|^(fdatasync|writeBuffers?|writev?)$/],
+  ['WAL', /\/dist\/node\/wal\/|\/dist\/common\/disk\/node-disk\.js$|^(fdatasync|writeBuffers?|writev?)$/],
   [
     'LevelDB',
     /\/dist\/node\/(level-store\.js$|store\/)|\/common\/tables\/|snappy|classic-level|abstract-level/,
   ],
   ['checksums and hashes', /\/dist\/common\/(crc32c|hash|native-hash|xxh64)\.js$/],
-  ['codecs', /\/dist\/common\/wire\/(\w+-codec|protobuf|sizes)\.js$/],
-  ['streams of our own', /\/dist\/common\/wire\//],
+  ['codecs', /\/dist\/wire\/codecs\//],
+  ['streams of our own', /\/dist\/wire\//],
   ['gRPC', /@grpc\//],
   ['HTTP/2, sockets, streams', /^node:(internal\/(http2|streams|stream_base)|net|_?http)/],
   ['shell', /\/dist\/node\/|\/dist\/router\//],

@@ -3,7 +3,7 @@
  * leader is paused. What is required of quorum reads then. No figures here, and nothing that runs.
  */
 import type { ReadLevel } from '#src/client/index.ts';
-import type { Pace, Size } from '../study/testbed.ts';
+import type { Pace, Size } from '../study/index.ts';
 
 /** In the order in which a round has them: the one that changes the leader is last. */
 export const CONDITIONS = ['healthy', 'full', 'slow', 'paused'] as const;
@@ -56,10 +56,4 @@ export function describeCondition(condition: Condition, { rate, seconds }: ReadP
     case 'paused':
       return `the leader stopped for ${seconds} s, ${rate} reads/s`;
   }
-}
-
-/** Returns the levels in the order of a round, from 1: no level is always first. */
-export function orderOf(levels: readonly ReadLevel[], round: number): ReadLevel[] {
-  const first = (round - 1) % levels.length;
-  return [...levels.slice(first), ...levels.slice(0, first)];
 }

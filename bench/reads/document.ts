@@ -2,13 +2,13 @@
  * The results of reads as one JSON document, which is also what its tables and its page are made of. Its shape is described
  * in docs/BENCHMARKS.md: fields are added, never renamed or removed while `format` stays the same. Latencies are in ms.
  */
-import { formatNumber } from '#lab/report/chart.ts';
+import { formatNumber } from '#lab/report/index.ts';
+import type { ReadLevel } from '#src/client/index.ts';
 import { GAP_MS_MIN } from '../load/gaps.ts';
-import type { Circumstances } from '../study/runner.ts';
 import { type Spread, spreadText } from '../report/spread.ts';
 import { textTable } from '../report/table.ts';
 import { machineWarnings } from '../report/warnings.ts';
-import type { Machine } from '../servers/machine.ts';
+import type { Circumstances, Machine } from '../servers/machine.ts';
 import {
   CONDITIONS,
   type Condition,
@@ -20,7 +20,6 @@ import {
   SLOW,
   WAITED_MS_MIN,
 } from './conditions.ts';
-import type { Failure, ReadResults } from './measure.ts';
 import {
   type Cell,
   cellsOf,
@@ -34,6 +33,20 @@ import {
 } from './figures.ts';
 
 export const FORMAT = 1;
+
+/** What could not be measured. */
+export interface Failure {
+  readonly round: number;
+  readonly level: ReadLevel;
+  readonly condition: Condition | 'pending';
+  readonly message: string;
+}
+
+export interface ReadResults {
+  readonly measured: readonly Measured[];
+  readonly pending: readonly PendingReads[];
+  readonly failures: readonly Failure[];
+}
 
 /** One level in one condition in one round. */
 export interface ShownMeasurement extends ReadFigures, Omit<Measured, 'figures' | 'latencies'> {}

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { createHistogram, recordMs } from '../load/histogram.ts';
-import { describeCondition, orderOf, type ReadPace, sizeOf } from './conditions.ts';
+import { orderOf } from '../study/cases.ts';
+import { describeCondition, type ReadPace, sizeOf } from './conditions.ts';
 import {
   cellsOf,
   judge,

@@ -2,9 +2,8 @@
  * The read levels as a page: for every condition the figures as a table and the latencies by percentile; the reads of keys
  * with a pending write.
  */
-import type { Chart } from '#lab/report/chart.ts';
-import { escapeHtml, renderPage } from '#lab/report/page.ts';
-import { htmlFigure, htmlTable, machineHtml, madeHtml } from '../report/html.ts';
+import { type Chart, escapeHtml, renderPage } from '#lab/report/index.ts';
+import { htmlFigure, htmlTable, machineHtml, madeHtml, paragraph, percentileChart } from '../report/html.ts';
 import { type Condition, describeCondition, PENDING_KEYS } from './conditions.ts';
 import {
   COLUMNS,
@@ -20,18 +19,12 @@ import {
 
 /** Returns the chart of a condition: a curve per level. */
 export function chartOf({ cells, options }: ReadDocument, condition: Condition): Chart {
-  return {
-    title: `Latency by percentile: ${describeCondition(condition, options)}`,
-    x: { label: 'percentile', kind: 'percentile', format: (value) => `${value}` },
-    y: { label: 'ms', kind: 'log' },
-    lines: cells
+  return percentileChart(
+    cells
       .filter((cell) => cell.condition === condition)
       .map(({ level, curve }) => ({ name: level, points: curve })),
-  };
-}
-
-function paragraph(kind: 'faint' | 'ok' | 'illegal' | 'unknown', text: string): string {
-  return `<p class="${kind}">${escapeHtml(text)}</p>`;
+    `Latency by percentile: ${describeCondition(condition, options)}`,
+  );
 }
 
 function conditionHtml(document: ReadDocument, condition: Condition): string {

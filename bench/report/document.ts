@@ -3,22 +3,17 @@
  * described in docs/BENCHMARKS.md: fields are added, never renamed or removed while `format` stays the same.
  * Latencies are in ms, times in s since the measured part of a run began, unless a name says otherwise.
  */
+
 import type { ClusterFacts, Experiment } from '../experiment.ts';
-import {
-  curveOf,
-  type Histogram,
-  type Latency,
-  latencyOf,
-  mergeHistograms,
-  percentileMs,
-} from '../load/histogram.ts';
+import { curveOf, type Histogram, type Latency, latencyOf, percentileMs } from '../load/histogram.ts';
 import type { FailureCount } from '../load/recorder.ts';
 import type { Commit, Machine } from '../servers/machine.ts';
 import type { ServerSample } from '../servers/sample.ts';
 import type { Settings } from '../settings.ts';
-import { KINDS, type Kind } from '../workload/workload.ts';
+import type { Kind } from '../workload/workload.ts';
 import type { Failover, RunEvent } from './events.ts';
 import { findKnee, type SweepPoint } from './knee.ts';
+import { mergeRuns, type Step, sumCounts } from './merge.ts';
 import {
   type ClientUsage,
   type Counts,
@@ -30,22 +25,6 @@ import { type Spread, spreadOf } from './spread.ts';
 import { warningsOf } from './warnings.ts';
 
 export const FORMAT = 1;
-
-/** The runs at one rate. */
-export interface Step {
-  readonly rate: number | null;
-  readonly runs: readonly RunResult[];
-}
-
-/** All runs at one rate as if they were one. */
-export interface Merged {
-  /** Operations per second that were due. */
-  readonly offered: number;
-  readonly throughput: number;
-  readonly all: Histogram;
-  readonly byKind: ReadonlyMap<Kind, Histogram>;
-  readonly failed: Histogram;
-}
 
 export interface ShownLatency extends Latency {
   /** Points of the percentile curve: [percentile, ms]. */
@@ -122,33 +101,6 @@ export interface Circumstances {
   readonly version: string;
   readonly machine: Machine;
   readonly commit: Commit | null;
-}
-
-/** Returns all runs of one rate together. */
-export function mergeRuns(runs: readonly RunResult[]): Merged {
-  const byKind = new Map<Kind, Histogram>();
-  for (const kind of KINDS) {
-    const histograms = runs.flatMap((run) => run.byKind.get(kind) ?? []);
-    if (histograms.length > 0) byKind.set(kind, mergeHistograms(histograms));
-  }
-  const ended = runs.reduce((sum, run) => sum + (run.throughput * run.elapsedMs) / 1_000, 0);
-  const seconds = runs.reduce((sum, run) => sum + run.elapsedMs / 1_000, 0);
-  return {
-    offered: sumCounts(runs).started / seconds,
-    throughput: ended / seconds,
-    all: mergeHistograms(runs.map((run) => run.all)),
-    byKind,
-    failed: mergeHistograms(runs.map((run) => run.failed)),
-  };
-}
-
-/** Returns the sums over runs. */
-export function sumCounts(runs: readonly { readonly counts: Counts }[]): Counts {
-  const sum = (name: keyof Counts) => runs.reduce((all, { counts }) => all + counts[name], 0);
-  return {
-    ...{ started: sum('started'), succeeded: sum('succeeded'), failed: sum('failed') },
-    ...{ abandoned: sum('abandoned'), backlog: sum('backlog'), late: sum('late'), absent: sum('absent') },
-  };
 }
 
 function showKinds<T>(
@@ -260,6 +212,6 @@ export function createDocument(
     load: load === null ? null : { records: load.records, elapsedSeconds: load.elapsedMs / 1_000 },
     steps,
     sweep: showSweep(steps, settings),
-    warnings: warningsOf(steps, settings, cluster),
+    warnings: warningsOf(experiment.steps, settings, cluster),
   };
 }

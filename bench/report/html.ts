@@ -1,10 +1,8 @@
 /**
  * Parts that the pages of measurements share: tables, charts, and what was measured with.
  */
-import { type Chart, drawChart, formatNumber } from '#lab/report/chart.ts';
-import { escapeHtml } from '#lab/report/page.ts';
-import type { Circumstances } from '../study/runner.ts';
-import type { Machine } from '../servers/machine.ts';
+import { type Chart, drawChart, escapeHtml, formatNumber } from '#lab/report/index.ts';
+import type { Circumstances, Machine } from '../servers/machine.ts';
 
 /** Returns a table of figures. */
 export function htmlTable(head: readonly string[], rows: readonly (readonly string[])[]): string {
@@ -13,6 +11,21 @@ export function htmlTable(head: readonly string[], rows: readonly (readonly stri
   const header = head.map((cell) => `<th>${escapeHtml(cell)}</th>`).join('');
   const body = rows.map((row) => `<tr>${cells(row)}</tr>`).join('\n');
   return `<div class="scroll"><table><thead><tr>${header}</tr></thead><tbody>\n${body}\n</tbody></table></div>`;
+}
+
+/** Returns a paragraph, in the colour of its kind. */
+export function paragraph(kind: 'faint' | 'ok' | 'illegal' | 'unknown', text: string): string {
+  return `<p class="${kind}">${escapeHtml(text)}</p>`;
+}
+
+/** Returns a chart of curves whose points are [percentile, ms]. */
+export function percentileChart(lines: Chart['lines'], title = 'Latency by percentile'): Chart {
+  return {
+    title,
+    x: { label: 'percentile', kind: 'percentile', format: (value) => `${value}` },
+    y: { label: 'ms', kind: 'log' },
+    lines,
+  };
 }
 
 /** Returns a chart with its title. */

@@ -2,8 +2,15 @@
  * The result of a benchmark as a page: what was measured with what, percentile curves, throughput and p99 over time with the
  * marks of a failover, and the servers' CPU and memory.
  */
-import { type Chart, drawChart, formatNumber, type Line, type Mark } from '#lab/report/chart.ts';
-import { escapeHtml, renderPage } from '#lab/report/page.ts';
+import {
+  type Chart,
+  drawChart,
+  escapeHtml,
+  formatNumber,
+  type Line,
+  type Mark,
+  renderPage,
+} from '#lab/report/index.ts';
 import type { Latency } from '../load/histogram.ts';
 import type { BenchmarkDocument, ShownRun, ShownStep } from './document.ts';
 

@@ -2,10 +2,11 @@
  * Reasons to doubt a figure: what limited it may have been the client, the disk may be none, reads may have found nothing.
  */
 import type { ClusterFacts } from '../experiment.ts';
-import type { Circumstances } from '../study/runner.ts';
-import type { Machine } from '../servers/machine.ts';
+import { latencyOf } from '../load/histogram.ts';
+import type { Circumstances, Machine } from '../servers/machine.ts';
 import type { Settings } from '../settings.ts';
-import type { ShownRun, ShownStep } from './document.ts';
+import type { Step } from './merge.ts';
+import type { RunResult } from './run-result.ts';
 
 /** An event loop that is busier than that makes operations wait in the client. */
 export const BUSY_MAX = 0.9;
@@ -20,8 +21,9 @@ function pace(rate: number | null): string {
   return rate === null ? '' : ` at ${rate} operations per second`;
 }
 
-function runWarnings(run: ShownRun, rate: number | null, settings: Settings): string[] {
-  const { counts, clients, startDelay } = run;
+function runWarnings(run: RunResult, rate: number | null, settings: Settings): string[] {
+  const { counts, clients } = run;
+  const startDelay = run.startDelay === null ? null : latencyOf(run.startDelay);
   const warnings: string[] = [];
   const busiest = Math.max(...clients.map(({ busy }) => busy));
   if (!settings.spin && busiest > BUSY_MAX) {
@@ -45,7 +47,7 @@ function runWarnings(run: ShownRun, rate: number | null, settings: Settings): st
 }
 
 /** Returns the warnings of all runs, each text once. */
-export function warningsOf(steps: readonly ShownStep[], settings: Settings, cluster: ClusterFacts): string[] {
+export function warningsOf(steps: readonly Step[], settings: Settings, cluster: ClusterFacts): string[] {
   const warnings = steps.flatMap(({ rate, runs }) => runs.flatMap((run) => runWarnings(run, rate, settings)));
   if (cluster.fileSystem === 'tmpfs') {
     warnings.push(

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { createHistogram, recordMs } from '../load/histogram.ts';
 import type { RunResult } from '../report/run-result.ts';
-import type { MeasuredLoad, NodeShare, SaltsPace, Window } from './measure.ts';
 import { createDocument, documentText, gainTexts, variationOf } from './document.ts';
+import type { MeasuredLoad, NodeShare, SaltsPace, Window } from './measure.ts';
 import { chartOf, renderSalts } from './page.ts';
 
 const PACE: SaltsPace = {

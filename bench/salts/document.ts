@@ -2,14 +2,12 @@
  * The results of the measurement of salts as one JSON document, which is also what its tables and its page are made of. Its shape is
  * described in docs/BENCHMARKS.md: fields are added, never renamed or removed while `format` stays the same. Latencies in ms.
  */
-import { formatNumber } from '#lab/report/chart.ts';
+import { formatNumber } from '#lab/report/index.ts';
 import { curveOf, latencyOf } from '../load/histogram.ts';
-import type { Circumstances } from '../study/runner.ts';
-import { mergeRuns, sumCounts } from '../report/document.ts';
-import { mergeFailures } from '../report/run-result.ts';
+import { errorsOf, mergeRuns, sumCounts } from '../report/merge.ts';
 import { textTable } from '../report/table.ts';
 import { machineWarnings } from '../report/warnings.ts';
-import type { Machine } from '../servers/machine.ts';
+import type { Circumstances, Machine } from '../servers/machine.ts';
 import type { MeasuredLoad, MeasuredWrites, NodeShare, SaltsPace, SaltsResults } from './measure.ts';
 
 export const FORMAT = 1;
@@ -76,14 +74,12 @@ function showLoad({ nodes, load, salted, windows }: MeasuredLoad): ShownLoad {
   const runs = windows.map(({ run }) => run);
   const { throughput, all } = mergeRuns(runs);
   const { p50: p50Ms, p99: p99Ms, max: maxMs } = latencyOf(all);
-  const { succeeded, failed, abandoned } = sumCounts(runs);
+  const { succeeded } = sumCounts(runs);
   const byNode = sumShares(windows);
   const busiestMs = Math.max(...byNode.map(({ cpuMs }) => cpuMs));
-  const failures = mergeFailures(runs.map((run) => run.failures));
   return {
     ...{ nodes, load, salted, throughput, windows: runs.map((run) => run.throughput), p50Ms, p99Ms, maxMs },
-    errors: failed + abandoned,
-    failures: failures.map(({ kind, code, outcome, count }) => `${count} ${kind}: ${code}, ${outcome}`),
+    ...errorsOf(runs),
     byNode,
     getsSpread: variationOf(byNode.map(({ gets }) => gets)),
     cpuSpread: variationOf(byNode.map(({ cpuMs }) => cpuMs)),

@@ -1,15 +1,16 @@
 /**
- * The course of the measurement of salts: clusters of three and of five nodes under gets of one key, and under gets that are zipfian with
+ * How salts are measured: clusters of three and of five nodes under gets of one key, and under gets that are zipfian with
  * exponent 1.2, each with and without copies of the hottest keys, in turns, so that what ails the machine ails both. Besides, what a write of a
  * key costs that has copies. Nodes salt nothing by themselves here.
  */
+
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect, type RingkeepClient } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { createHistogram, type Histogram, recordMs } from '../load/histogram.ts';
 import { monotonicMs } from '../load/monotonic.ts';
 import type { RunResult } from '../report/run-result.ts';
-import { type Host, type Pace, Session, type Size } from '../study/testbed.ts';
+import { type Host, type Pace, runCases, type Size, type Testbed } from '../study/index.ts';
 import { hottestRecord } from '../workload/choosers.ts';
 import { readParameters } from '../workload/parameters.ts';
 import { keyName } from '../workload/records.ts';
@@ -79,25 +80,26 @@ const HELD_MS = 20_000;
 /** Longer than a key has to be quiet until its copies are back. */
 const WRITE_PAUSE_MS = 60;
 
-class Course {
-  readonly #host: Host & { readonly pace: SaltsPace };
-  readonly #session: Session;
+/** One case: all loads, and then the writes, on a cluster of one size. */
+class HotKeyLoads {
+  readonly #host: Host<SaltsPace>;
+  readonly #testbed: Testbed;
   readonly #size: Size;
   readonly #client: RingkeepClient;
   readonly #loads: MeasuredLoad[] = [];
   readonly #writes: MeasuredWrites[] = [];
 
-  constructor(host: Host & { readonly pace: SaltsPace }, session: Session, size: Size) {
+  constructor(host: Host<SaltsPace>, testbed: Testbed, size: Size) {
     this.#host = host;
-    this.#session = session;
+    this.#testbed = testbed;
     this.#size = size;
-    this.#client = connect(session.cluster.url);
+    this.#client = connect(testbed.cluster.url);
   }
 
   async run(): Promise<SaltsResults> {
     try {
-      await this.#session.load(this.#size);
-      await this.#session.cluster.whole();
+      await this.#testbed.load(this.#size);
+      await this.#testbed.cluster.whole();
       for (const load of LOADS) await this.#load(load);
       for (const salted of [false, true]) await this.#write(salted);
       return { loads: this.#loads, writes: this.#writes };
@@ -157,7 +159,7 @@ class Course {
         : { requestdistribution: 'zipfian', zipfianconstant: `${EXPONENT}` }),
     });
     let before: ReadonlyMap<string, number> = new Map();
-    const run = await this.#session.run(this.#size, 0, { workload, mode: pace.mode }, async () => {
+    const run = await this.#testbed.run(this.#size, 0, { workload, mode: pace.mode }, async () => {
       before = await this.#gets();
     });
     const after = await this.#gets();
@@ -173,7 +175,7 @@ class Course {
   /** Gets that each node has answered since its start. */
   async #gets(): Promise<Map<string, number>> {
     const gets = new Map<string, number>();
-    for (const { name, metricsUrl } of this.#session.cluster.servers()) {
+    for (const { name, metricsUrl } of this.#testbed.cluster.servers()) {
       if (metricsUrl === null || name.startsWith('router')) continue;
       const text = await (await fetch(metricsUrl, { signal: AbortSignal.timeout(ASK_MS) })).text();
       const [, count = '0'] =
@@ -203,19 +205,11 @@ class Course {
 }
 
 /** Measures it. Rejects with RingkeepError, or when it is stopped, and leaves nothing. */
-export async function measureSalts(host: Host & { readonly pace: SaltsPace }): Promise<SaltsResults> {
-  const results: SaltsResults[] = [];
-  for (const nodes of SIZES) {
-    const { records, valueBytes, partitions, inFlight } = host.pace;
-    const nodeArgs = ['--salt-reads-per-second', '0'];
-    const size = { records, valueBytes, partitions, inFlight, nodes, nodeArgs };
-    const session = await Session.open(size, host);
-    try {
-      results.push(await new Course(host, session, size).run());
-    } finally {
-      await session.close();
-    }
-  }
+export async function measureSalts(host: Host<SaltsPace>): Promise<SaltsResults> {
+  const { records, valueBytes, partitions, inFlight } = host.pace;
+  const nodeArgs = ['--salt-reads-per-second', '0'];
+  const cases = SIZES.map((nodes) => ({ records, valueBytes, partitions, inFlight, nodes, nodeArgs }));
+  const results = await runCases(cases, host, (testbed, size) => new HotKeyLoads(host, testbed, size).run());
   return {
     loads: results.flatMap(({ loads }) => loads),
     writes: results.flatMap(({ writes }) => writes),

@@ -1,7 +1,6 @@
 /** The measurement of salts as a page: hot keys with and without copies, and what the nodes have done meanwhile. */
-import type { Chart } from '#lab/report/chart.ts';
-import { escapeHtml, renderPage } from '#lab/report/page.ts';
-import { htmlFigure, htmlTable, machineHtml, madeHtml } from '../report/html.ts';
+import { type Chart, escapeHtml, renderPage } from '#lab/report/index.ts';
+import { htmlFigure, htmlTable, machineHtml, madeHtml, percentileChart } from '../report/html.ts';
 import {
   COLUMNS,
   gainTexts,
@@ -19,12 +18,7 @@ function nameOf({ nodes, load, salted }: ShownLoad): string {
 
 /** Returns the chart: a curve per load. */
 export function chartOf({ loads }: SaltsDocument): Chart {
-  return {
-    title: 'Latency by percentile',
-    x: { label: 'percentile', kind: 'percentile', format: (value) => `${value}` },
-    y: { label: 'ms', kind: 'log' },
-    lines: loads.map((shown) => ({ name: nameOf(shown), points: shown.curve })),
-  };
+  return percentileChart(loads.map((shown) => ({ name: nameOf(shown), points: shown.curve })));
 }
 
 function sharesOf(shown: ShownLoad): string[] {

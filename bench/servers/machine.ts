@@ -2,11 +2,13 @@
  * What a measurement was made with: the machine, the version and commit, and the file system under the data. A figure without
  * these cannot be compared with another one.
  */
+
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync, statfsSync } from 'node:fs';
-import { availableParallelism, cpus, release, totalmem, type } from 'node:os';
+import { availableParallelism, cpus, loadavg, release, totalmem, type } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { monotonicMs } from '../load/monotonic.ts';
 
 export interface Machine {
   readonly cpu: string;
@@ -74,4 +76,29 @@ const FILE_SYSTEMS: Readonly<Record<number, string>> = {
 export function fileSystemOf(folder: string): string {
   const { type: number } = statfsSync(folder);
   return FILE_SYSTEMS[number] ?? `0x${number.toString(16)}`;
+}
+
+/** What something was measured with. */
+export interface Circumstances {
+  readonly version: string;
+  readonly commit: Commit | null;
+  /** ISO 8601. */
+  readonly startedAt: string;
+  readonly elapsedSeconds: number;
+  /** Under the data of the clusters. */
+  readonly fileSystem: string;
+  /** Of the machine, in the minute before the start. */
+  readonly loadAverage: number;
+}
+
+/** Notes what is measured with; the function that it returns ends the time. */
+export function noteCircumstances(directory: string): () => Circumstances {
+  const startedAt = new Date().toISOString();
+  const from = monotonicMs();
+  const loadAverage = loadavg()[0] ?? 0;
+  return () => ({
+    ...{ version: readVersion(), commit: readCommit(), startedAt },
+    elapsedSeconds: Math.round((monotonicMs() - from) / 1_000),
+    ...{ fileSystem: fileSystemOf(directory), loadAverage },
+  });
 }

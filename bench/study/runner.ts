@@ -1,61 +1,123 @@
 /**
- * What the programs of this folder that start clusters of their own have in common: a directory for all of their data, signals
- * that end them, their exit status, and the circumstances that they tell with their figures.
+ * Makes a study a program: the flags that all have, a directory for the data of its clusters, signals that end it, and its results.
+ * Progress goes to stderr and tables to stdout; one JSON document is written, with a page beside it. docs/BENCHMARKS.md has the methods.
+ * Exit status: 0 when all was measured, whatever the figures are; 1 when something failed to run.
  * INVARIANT: the directory is gone when the program ends by itself or by a signal that can be handled.
  */
 import { setMaxListeners } from 'node:events';
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
-import { loadavg, tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join, resolve } from 'node:path';
 import type { Command } from 'commander';
-import { EXIT, showError } from '#src/cli/output.ts';
+import { EXIT, note, print, showError } from '#src/cli/output.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { describe } from '#src/wire/protocol/index.ts';
-import { monotonicMs } from '../load/monotonic.ts';
-import { type Commit, fileSystemOf, readCommit, readVersion } from '../servers/machine.ts';
+import {
+  type Circumstances,
+  describeMachine,
+  findRoot,
+  type Machine,
+  noteCircumstances,
+} from '../servers/machine.ts';
 
-/** What something was measured with. */
-export interface Circumstances {
-  readonly version: string;
-  readonly commit: Commit | null;
-  /** ISO 8601. */
-  readonly startedAt: string;
-  readonly elapsedSeconds: number;
-  /** Under the data of the clusters. */
-  readonly fileSystem: string;
-  /** Of the machine, in the minute before the start. */
-  readonly loadAverage: number;
+/** What measurements run in and tell. */
+export interface Context {
+  /** Where the directories of the clusters are made. */
+  readonly directory: string;
+  /** Aborted when the program is to end. */
+  readonly stopped: AbortSignal;
+  say(text: string): void;
+  /** Tells that something could not be measured, which the exit status will say too. Returns the error in words; throws when stopped. */
+  failed(what: string, error: unknown): string;
 }
 
-/** Notes what is measured with; the function that it returns ends the time. */
-export function noteCircumstances(directory: string): () => Circumstances {
-  const startedAt = new Date().toISOString();
-  const from = monotonicMs();
-  const loadAverage = loadavg()[0] ?? 0;
-  return () => ({
-    ...{ version: readVersion(), commit: readCommit(), startedAt },
-    elapsedSeconds: Math.round((monotonicMs() - from) / 1_000),
-    ...{ fileSystem: fileSystemOf(directory), loadAverage },
-  });
+/** Where the document `D` of a study goes. */
+export interface Output<D> {
+  readonly file: string;
+  /** What was measured with, from the start until now. */
+  circumstances(): Circumstances & { readonly machine: Machine };
+  /** Writes the document and its page, and prints `text`. */
+  publish(document: D, text: string): Promise<void>;
 }
 
-/**
- * Resolves with the exit status that `work` resolves with, or with that of an interrupted program. It gets a new directory in
- * `data`, or in the folder of temporary files, and a signal that is aborted when the program is to end.
- */
-export async function workIn(
-  data: string | undefined,
-  name: string,
-  work: (directory: string, stopped: AbortSignal) => Promise<number>,
-): Promise<number> {
+/** A study with flags `F` and a document `D`. */
+export interface Study<F, D> {
+  readonly name: string;
+  /** Its description and its own flags. */
+  readonly command: Command;
+  /** The defaults under `--quick`: a try that all works. */
+  readonly quick?: Partial<F>;
+  /** Returns what the name of the document ends with: a try, or a part, does not replace the results of the whole. */
+  suffix(flags: F): string;
+  /** Without a page the document is what people read, and is indented. */
+  readonly page?: (document: D) => string;
+  run(flags: F, context: Context, output: Output<D>): Promise<void>;
+}
+
+interface CommonFlags {
+  readonly quick?: boolean;
+  readonly data?: string;
+  readonly output?: string;
+}
+
+function parseFlags<F, D>({ name, command, quick = {}, page }: Study<F, D>): F & CommonFlags {
+  const beside = page ? '; the page is beside it' : '';
+  const flags = command
+    .name(`bench:${name}`)
+    .option('--data <dir>', 'folder on the disk that is meant (default: the one for temporary files)')
+    .option('--output <file>', `the document (default: bench/results/${name}.json)${beside}`)
+    .parse()
+    .opts<F & CommonFlags>();
+  if (!flags.quick) return flags;
+  const notGiven = Object.entries(quick).filter(([flag]) => command.getOptionValueSource(flag) !== 'cli');
+  return { ...flags, ...Object.fromEntries(notGiven) };
+}
+
+function openOutput<F, D>(
+  { name, suffix, page }: Study<F, D>,
+  flags: F & CommonFlags,
+  directory: string,
+): Output<D> {
+  const file = resolve(flags.output ?? join(findRoot(), 'bench/results', `${name}${suffix(flags)}.json`));
+  mkdirSync(dirname(file), { recursive: true });
+  const told = noteCircumstances(directory);
+  return {
+    file,
+    circumstances: () => ({ ...told(), machine: describeMachine() }),
+    async publish(document, text) {
+      writeFileSync(file, `${JSON.stringify(document, null, page ? 0 : 2)}\n`);
+      if (page) writeFileSync(file.replace(/(\.json)?$/, '.html'), page(document));
+      await print(text);
+    },
+  };
+}
+
+function messageOf(error: unknown): string {
+  if (error instanceof RingkeepError) return describe(error);
+  return error instanceof Error ? error.message : String(error);
+}
+
+/** Resolves with the exit status. */
+async function run<F, D>(study: Study<F, D>): Promise<number> {
+  const flags = parseFlags(study);
   const stop = new AbortController();
   setMaxListeners(0, stop.signal);
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => stop.abort());
-  const parent = resolve(data ?? tmpdir());
+  let status: number = EXIT.OK;
+  const failed = (what: string, error: unknown): string => {
+    stop.signal.throwIfAborted();
+    status = EXIT.FAILED;
+    note(`${what} failed: ${messageOf(error)}`);
+    return messageOf(error);
+  };
+  const parent = resolve(flags.data ?? tmpdir());
   mkdirSync(parent, { recursive: true });
-  const directory = mkdtempSync(join(parent, `ringkeep-${name}-`));
+  const directory = mkdtempSync(join(parent, `ringkeep-${study.name}-`));
   try {
-    return await work(directory, stop.signal);
+    const output = openOutput(study, flags, directory);
+    await study.run(flags, { directory, stopped: stop.signal, say: note, failed }, output);
+    note(`written to ${output.file}${study.page ? ', with a page beside it' : ''}`);
+    return status;
   } catch (error) {
     if (stop.signal.aborted) return EXIT.INTERRUPTED;
     throw error;
@@ -64,26 +126,9 @@ export async function workIn(
   }
 }
 
-/** Returns the flags of a program; with `--quick` those of `quick`, but for the ones that were given. */
-export function withQuick<F extends { readonly quick: boolean }>(
-  command: Command,
-  flags: F,
-  quick: Partial<F>,
-): F {
-  if (!flags.quick) return flags;
-  const isGiven = (name: string) => command.getOptionValueSource(name) === 'cli';
-  return { ...flags, ...Object.fromEntries(Object.entries(quick).filter(([name]) => !isGiven(name))) };
-}
-
-/** Ends the process with the exit status of `work`, or of its error. */
-export async function endWith(work: Promise<number>): Promise<void> {
-  const status = await work.catch((error: unknown) => showError(error, false));
+/** Runs a study by the command line of this process, and ends the process. */
+export async function runStudy<F, D>(study: Study<F, D>): Promise<void> {
+  const status = await run(study).catch((error: unknown) => showError(error, false));
   // A start that was broken off may leave timers behind. Pipes take what is written at their reader's pace.
   process.stdout.write('', () => process.exit(status));
-}
-
-/** Returns an error in words. */
-export function messageOf(error: unknown): string {
-  if (error instanceof RingkeepError) return describe(error);
-  return error instanceof Error ? error.message : String(error);
 }

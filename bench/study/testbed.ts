@@ -1,8 +1,9 @@
 /**
- * A throw-away cluster with its client processes, for programs that measure one load after the other on it: started, loaded
- * with what it lacks, put under load, ended. What is measured, and why, is the programs' own.
+ * A throw-away cluster with its client processes, for studies that measure one load after the other on it: started, loaded
+ * with what it lacks, put under load, ended. What is measured, and why, is the studies' own.
  * INVARIANT: nothing is left of it after `close`, nor after an `open` that fails.
  */
+
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { askStorage, type StorageByNode } from '#src/cli/status.ts';
@@ -14,6 +15,7 @@ import type { RunResult } from '../report/run-result.ts';
 import { type ClusterUnderTest, spawnCluster } from '../servers/cluster.ts';
 import type { Settings } from '../settings.ts';
 import { readParameters } from '../workload/parameters.ts';
+import type { Context } from './runner.ts';
 
 /** How everything is measured. */
 export interface Pace {
@@ -22,13 +24,9 @@ export interface Pace {
   readonly processes: number;
 }
 
-/** What the measurements run on and tell. */
-export interface Host {
-  readonly pace: Pace;
-  /** Where the directories of the clusters are made. */
-  readonly directory: string;
-  readonly stopped: AbortSignal;
-  say(text: string): void;
+/** The context of a study, with how it measures. */
+export interface Host<P extends Pace = Pace> extends Context {
+  readonly pace: P;
 }
 
 /** A cluster and its load. */
@@ -82,7 +80,7 @@ export function settingsOf(
 }
 
 /** A cluster with its clients, and how many records it has. */
-export class Session {
+export class Testbed {
   readonly #host: Host;
   readonly cluster: ClusterUnderTest;
   readonly #directory: string;
@@ -97,12 +95,12 @@ export class Session {
   }
 
   /** Starts a cluster of that size, without records. Rejects with what prevents it, and leaves nothing then. */
-  static async open({ nodes, partitions, nodeArgs = [] }: Size, host: Host): Promise<Session> {
+  static async open({ nodes, partitions, nodeArgs = [] }: Size, host: Host): Promise<Testbed> {
     const directory = join(host.directory, 'cluster');
     mkdirSync(directory);
     const shape = { nodes, partitions, replicationFactor: REPLICATION_FACTOR };
     try {
-      return new Session(host, await spawnCluster(shape, host.stopped, directory, nodeArgs), directory);
+      return new Testbed(host, await spawnCluster(shape, host.stopped, directory, nodeArgs), directory);
     } catch (error) {
       removeDirectory(directory);
       throw error;

@@ -1,0 +1,57 @@
+/** Several runs as if they were one: sums of their counts, and histograms of all their operations. */
+import { type Histogram, mergeHistograms } from '../load/histogram.ts';
+import { KINDS, type Kind } from '../workload/workload.ts';
+import { type Counts, mergeFailures, type RunResult } from './run-result.ts';
+
+/** The runs at one rate. */
+export interface Step {
+  readonly rate: number | null;
+  readonly runs: readonly RunResult[];
+}
+
+/** All runs at one rate as if they were one. */
+export interface Merged {
+  /** Operations per second that were due. */
+  readonly offered: number;
+  readonly throughput: number;
+  readonly all: Histogram;
+  readonly byKind: ReadonlyMap<Kind, Histogram>;
+  readonly failed: Histogram;
+}
+
+/** Returns all runs of one rate together. */
+export function mergeRuns(runs: readonly RunResult[]): Merged {
+  const byKind = new Map<Kind, Histogram>();
+  for (const kind of KINDS) {
+    const histograms = runs.flatMap((run) => run.byKind.get(kind) ?? []);
+    if (histograms.length > 0) byKind.set(kind, mergeHistograms(histograms));
+  }
+  const ended = runs.reduce((sum, run) => sum + (run.throughput * run.elapsedMs) / 1_000, 0);
+  const seconds = runs.reduce((sum, run) => sum + run.elapsedMs / 1_000, 0);
+  return {
+    offered: sumCounts(runs).started / seconds,
+    throughput: ended / seconds,
+    all: mergeHistograms(runs.map((run) => run.all)),
+    byKind,
+    failed: mergeHistograms(runs.map((run) => run.failed)),
+  };
+}
+
+/** Returns the sums over runs. */
+export function sumCounts(runs: readonly { readonly counts: Counts }[]): Counts {
+  const sum = (name: keyof Counts) => runs.reduce((all, { counts }) => all + counts[name], 0);
+  return {
+    ...{ started: sum('started'), succeeded: sum('succeeded'), failed: sum('failed') },
+    ...{ abandoned: sum('abandoned'), backlog: sum('backlog'), late: sum('late'), absent: sum('absent') },
+  };
+}
+
+/** Returns how many operations of the runs have failed or were never started, and the failures in words. */
+export function errorsOf(runs: readonly RunResult[]): { errors: number; failures: string[] } {
+  const { failed, abandoned } = sumCounts(runs);
+  const failures = mergeFailures(runs.map((run) => run.failures));
+  return {
+    errors: failed + abandoned,
+    failures: failures.map(({ kind, code, outcome, count }) => `${count} ${kind}: ${code}, ${outcome}`),
+  };
+}
