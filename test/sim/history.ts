@@ -1,6 +1,6 @@
 /**
  * The history of a simulated run in the form in which clients record theirs, judged by the linearizability checker that
- * ships (src/check). It knows nothing of logs, so it finds what the ghost and the cluster might be wrong about alike.
+ * ships (lab/check). It knows nothing of logs, so it finds what the ghost and the cluster might be wrong about alike.
  * INVARIANT: bounded by steps, never by time, so that a seed always ends in the same way.
  */
 import { checkKey, type KeyReport } from '../../lab/check/key-check.ts';
