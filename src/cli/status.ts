@@ -6,7 +6,7 @@
 import type { Command } from 'commander';
 import { RingkeepError } from '../common/errors.ts';
 import { SLOW_BATCH_MS } from '../common/limits.ts';
-import { formatBytes } from '../common/report/format.ts';
+import { formatBytes } from '../common/format.ts';
 import type { NodeRecord, PartitionRecord, Topology } from '../common/topology.ts';
 import type { StorageFigures } from '../node/store/index.ts';
 import type { RouterFigures } from '../router/index.ts';

@@ -6,8 +6,8 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import type { ChaosEvent } from '../../src/chaos/run.ts';
-import type { ChaosSummary } from '../../src/chaos/summary.ts';
+import type { ChaosEvent } from '../../lab/chaos/run.ts';
+import type { ChaosSummary } from '../../lab/chaos/summary.ts';
 import { startChaos } from '../support/chaos-run.ts';
 import { runCommand, runProgram } from '../support/command.ts';
 import { eventually } from '../support/processes.ts';
@@ -27,7 +27,7 @@ function eventsOf(stderr: string): ChaosEvent[] {
     .map((line) => JSON.parse(line) as ChaosEvent);
 }
 
-/** Command lines of processes that work in a directory; the guardian is one until it has done its work. */
+/** Command lines of processes that work in a directory; the watchdog is one until it has done its work. */
 async function processesIn(directory: string): Promise<string[]> {
   const { stdout } = await runProgram('ps', ['-eo', 'pid,stat,args']);
   return stdout.split('\n').filter((line) => line.includes(directory) && !/ps -eo| -e /.test(line));

@@ -1,10 +1,10 @@
 /**
  * The history of a simulated run in the form in which clients record theirs, judged by the linearizability checker that
- * ships (src/check). It knows nothing of logs, so it finds what the ghost and the cluster might be wrong about alike.
+ * ships (lab/check). It knows nothing of logs, so it finds what the ghost and the cluster might be wrong about alike.
  * INVARIANT: bounded by steps, never by time, so that a seed always ends in the same way.
  */
-import { checkKey, type KeyReport } from '../../src/check/key-check.ts';
-import { SEARCH_LIMITS } from '../../src/check/search.ts';
+import { checkKey, type KeyReport } from '../../lab/check/key-check.ts';
+import { SEARCH_LIMITS } from '../../lab/check/search.ts';
 import { historyCondition } from '../../src/client/history.ts';
 import type { HistoryEvent } from '../../src/common/history.ts';
 import { toJson } from '../../src/common/text.ts';

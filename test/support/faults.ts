@@ -1,11 +1,11 @@
 /**
- * Faults of src/chaos/faults/ on real clusters under load, one at a time: each has to show its effect, is undone, and is recovered
+ * Faults of lab/chaos/faults/ on real clusters under load, one at a time: each has to show its effect, is undone, and is recovered
  * from; then the whole history is judged.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import type { ProcessCluster } from '../../src/chaos/cluster.ts';
-import type { ActiveFault, FaultDriver } from '../../src/chaos/fault.ts';
+import type { ProcessCluster } from '../../lab/chaos/cluster/process-cluster.ts';
+import type { ActiveFault, FaultDriver } from '../../lab/chaos/faults/fault.ts';
 import { createRandom } from '../../src/common/random.ts';
 import { Load, type LoadOptions } from './load.ts';
 

@@ -1,0 +1,76 @@
+import { type Case, type Host, orderOf, runCases, type Testbed } from '../study/index.ts';
+import { CONDITIONS, type ReadPace, SLOW, sizeOf } from './conditions.ts';
+import { pauseLeader, slowFollower } from './disturbances.ts';
+import { type Failure, progressText, type ReadResults } from './document.ts';
+import { type Measured, type PendingReads, readFiguresOf } from './figures.ts';
+import { PendingKeys } from './pending.ts';
+
+type ReadHost = Host<ReadPace>;
+type ReadCase = Case & Omit<Failure, 'message'>;
+
+/** Of an open loop, per process: a bound for memory, above all reads of a pause. */
+const OPEN_IN_FLIGHT = 16_384;
+
+/** Yields the cases, and tells when a round begins. */
+function* casesOf({ pace, say }: ReadHost): Generator<ReadCase> {
+  const { rounds, levels } = pace;
+  for (let round = 1; round <= rounds; round += 1) {
+    say(`round ${round} of ${rounds}`);
+    const shared = { ...sizeOf(pace), goesOn: true, round };
+    for (const condition of CONDITIONS)
+      for (const level of orderOf(levels, round)) yield { ...shared, level, condition };
+    if (levels.includes('quorum')) yield { ...shared, level: 'quorum', condition: 'pending' };
+  }
+}
+
+async function measureCase(
+  testbed: Testbed,
+  one: ReadCase,
+  { pace, stopped }: ReadHost,
+): Promise<Measured | PendingReads> {
+  const { round, level, condition } = one;
+  const { mode, rate, processes } = pace;
+  const { cluster } = testbed;
+  await testbed.load(one);
+  await cluster.whole();
+  const open = condition === 'full' ? {} : { rate, inFlightMax: OPEN_IN_FLIGHT * processes };
+  const keys = condition === 'pending' ? new PendingKeys(cluster.url, mode) : null;
+  let window = { from: 0, to: 0 };
+  let leaderBackMs: number | null = null;
+  let stoppedShare: number | null = null;
+  try {
+    const result = await testbed.run(one, 0, { read: level, mode, ...open }, async (run) => {
+      window = { from: run.measureFrom, to: run.endAt };
+      if (condition === 'slow') stoppedShare = await slowFollower(cluster, run, stopped, SLOW);
+      if (condition === 'paused' || condition === 'pending')
+        leaderBackMs = await pauseLeader(cluster, run, stopped, () => keys?.paused());
+    });
+    const figures = readFiguresOf(result, window);
+    if (condition === 'pending') return { round, ...(await keys!.end()), leaderBackMs, others: figures };
+    return { round, level, condition, figures, latencies: result.all, leaderBackMs, stoppedShare };
+  } finally {
+    await keys?.close();
+  }
+}
+
+/** Measures all rounds. Rejects only when stopped. */
+export async function measureReads(host: ReadHost): Promise<ReadResults> {
+  host.say(progressText(null));
+  const failures: Failure[] = [];
+  const results = await runCases(
+    casesOf(host),
+    host,
+    async (testbed, one) => {
+      const result = await measureCase(testbed, one, host);
+      host.say(progressText(result));
+      return result;
+    },
+    ({ round, level, condition }, error) =>
+      failures.push({ round, level, condition, message: host.failed(`${level} ${condition}`, error) }),
+  );
+  return {
+    measured: results.filter((result) => 'figures' in result),
+    pending: results.filter((result) => 'others' in result),
+    failures,
+  };
+}

@@ -1,0 +1,96 @@
+/**
+ * The command `chaos`: its options and its help. What it does (main.ts) is loaded only when it runs.
+ * INVARIANT: a cluster that runs already is worked on only if it is named by --url: no environment variable is enough.
+ */
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import { count, withJson } from '#src/cli/common-options.ts';
+import { EXIT, showError } from '#src/cli/output.ts';
+import type { ChaosFlags } from './main.ts';
+import { SCENARIOS, TOGETHER_MAX } from './plan.ts';
+
+/** Flags that say how a cluster is made. */
+const OF_OWN_CLUSTER = ['nodes', 'partitions', 'replicationFactor', 'keep'] as const;
+
+const SECONDS_MAX = 24 * 3_600;
+
+function seedOf(text: string): number {
+  const value = Number(text);
+  if (/^\d+$/.test(text) && Number.isSafeInteger(value)) return value;
+  throw new InvalidArgumentError('It must be a whole number.');
+}
+
+const HELP = `
+The status is 0 if nothing was broken, 1 if a guarantee was, 2 after an error, 3 if nothing was exercised. Without --url it starts
+processes of its own, and ends them; docs/CHAOS.md says what each fault does and how to read the report.
+
+With --url nothing is started. A cluster that others use becomes slower for them, and refuses requests of theirs, while it is
+flooded: do not name one whose users must not be disturbed. Faults of clients are the only ones unless others are named; pause, kill,
+terminate and kill-router hit processes of this machine, and what they end has to be started again by whatever watches over it,
+such as \`ringkeep up\`. The run works in a keyspace of its own and deletes it at the end.
+
+Examples:
+  ringkeep chaos --faults split-one,kill,pause --seconds 60 --seed 1 --html chaos.html
+  ringkeep chaos --url ringkeep://127.0.0.1:7400 --list
+  ringkeep chaos --url ringkeep://127.0.0.1:7400 --faults pause,kill,clients
+`;
+
+/** Adds the command `chaos`. `done` is told its exit status. */
+export function addChaosCommand(program: Command, done: (status: number) => void): void {
+  const command = program
+    .command('chaos')
+    .description(
+      'inject faults into a cluster of its own or a running one, and show that the guarantees held',
+    );
+  withJson(command)
+    .option(
+      '--url <url>',
+      'a running cluster instead, ringkeep://HOST:PORT[,HOST:PORT]; its users will notice',
+    )
+    .addOption(
+      new Option('--scenario <name>', 'which faults')
+        .choices(SCENARIOS.map(({ name }) => name))
+        .default(SCENARIOS[0]!.name),
+    )
+    .option('--faults <names>', 'kinds or families of faults instead, with commas: split-one,kill,disk')
+    .option('--mixed <percent>', 'part of the rounds with several faults at once', count(0, 100))
+    .option(
+      '--together <n>',
+      `faults at once at most, where several are; default: ${TOGETHER_MAX}`,
+      count(2, 8),
+    )
+    .option(
+      '--seconds <n>',
+      'how long faults are injected; the last one runs to its end',
+      count(1, SECONDS_MAX),
+      60,
+    )
+    .option('--rounds <n>', 'end after so many rounds, if that is sooner', count(1, 1_000_000))
+    .option('--seed <n>', 'which faults, in which order; default: any', seedOf)
+    .option('--nodes <n>', 'storage nodes', count(1, 9), 3)
+    .option('--partitions <n>', 'partitions', count(1, 64), 6)
+    .option('--replication-factor <n>', 'nodes that hold each partition', count(1, 7), 3)
+    .option('--clients <n>', 'clients; half of them go to the leaders directly', count(2, 64), 6)
+    .option('--html <file>', 'write a report')
+    .option('--history <file>', 'write every operation, for check-history')
+    .option('--keep', 'keep the data directories and the logs', false)
+    .option('--list', 'print all faults and scenarios', false)
+    .addHelpText('after', HELP)
+    .action(async (given: Omit<ChaosFlags, 'scenarioNamed'>) => {
+      const isGiven = (name: string): boolean => command.getOptionValueSource(name) === 'cli';
+      const flags = { ...given, scenarioNamed: isGiven('scenario') };
+      const own = OF_OWN_CLUSTER.filter(isGiven).map(
+        (name) => command.options.find((option) => option.attributeName() === name)!.long,
+      );
+      if (flags.url !== undefined && own.length > 0)
+        command.error(
+          `error: ${own.join(', ')} with --url: a running cluster is as large as it is, and keeps its data`,
+        );
+      try {
+        const { chaos } = await import('./main.ts');
+        done(await chaos(flags));
+      } catch (error) {
+        const status = showError(error, flags.json);
+        done(status === EXIT.FAILED ? EXIT.USAGE : status);
+      }
+    });
+}
