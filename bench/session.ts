@@ -5,7 +5,7 @@
  */
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { askStorage, type StorageByNode } from '#src/cli/status.ts';
+import { askStorage, type StorageByNode } from '#src/cli/admin/status.ts';
 import { type During, jobOf, runExperiment, unlessStopped } from './experiment.ts';
 import { Clients } from './load/clients.ts';
 import { monotonicMs } from './load/monotonic.ts';

@@ -3,7 +3,7 @@
  * puts it together with the times without success that the clients saw.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { ShownStatus } from '#src/cli/status.ts';
+import type { ShownStatus } from '#src/cli/admin/status.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { commonGaps, type Gap, outageOf } from '../load/gaps.ts';
 import { monotonicMs } from '../load/monotonic.ts';

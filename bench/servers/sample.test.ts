@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { ShownStatus } from '#src/cli/status.ts';
+import type { ShownStatus } from '#src/cli/admin/status.ts';
 import { chooseVictim } from './failover.ts';
 import { readMetrics, readProc } from './sample.ts';
 import { figuresOf } from './sampler.ts';

@@ -19,9 +19,9 @@ import type { Illegal, KeyReport } from '../check/key-check.ts';
 import { renderTimeline } from '../check/timeline.ts';
 import type { HistoryEvent } from '../common/history.ts';
 import { toJson } from '../common/text.ts';
-import { withJson } from './common-options.ts';
-import { requireFile, requireWritable } from './files.ts';
-import { EXIT, print, showError } from './output.ts';
+import { withJson } from './shared/connection.ts';
+import { requireFile, requireWritable } from './shared/files.ts';
+import { EXIT, print, showError } from './shared/output.ts';
 
 interface CheckFlags {
   readonly html?: string;

@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs';
 import { Command, CommanderError } from 'commander';
 import { rowsFor } from './commands.ts';
 import { dashHint } from './dash-hint.ts';
-import { EXIT, endOnClosedOutput, showError } from './output.ts';
+import { EXIT, endOnClosedOutput, showError } from './shared/output.ts';
 
 function version(): string {
   const file = new URL('../../package.json', import.meta.url);

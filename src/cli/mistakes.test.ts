@@ -4,7 +4,7 @@ import { Command } from 'commander';
 import { afterEach, expect, it, vi } from 'vitest';
 import { addChaosCommand } from './chaos.ts';
 import { addCheckHistoryCommand } from './check-history.ts';
-import { addNodeCommand } from './service-commands.ts';
+import { addNodeCommand } from './services/commands.ts';
 
 afterEach(() => void vi.restoreAllMocks());
 

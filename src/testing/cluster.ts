@@ -23,7 +23,7 @@ import { Network, ROUTER } from './network.ts';
 import { ANY_PORT, LocalNode, type NodeHome } from './node.ts';
 import { NODES_MAX, refuse, type Settings, span } from './options.ts';
 import { Overview } from './overview.ts';
-import { Reminder } from './reminder.ts';
+import { Reminder } from './leak-detector.ts';
 import { Eraser, hasDue } from './rows.ts';
 import { SteeredClock } from './steered-clock.ts';
 

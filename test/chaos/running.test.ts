@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import type { ChaosEvent } from '../../src/chaos/run.ts';
 import type { ChaosSummary } from '../../src/chaos/summary.ts';
-import type { ShownStatus } from '../../src/cli/status.ts';
+import type { ShownStatus } from '../../src/cli/admin/status.ts';
 import { connect } from '../../src/client/index.ts';
 import { startChaos } from '../support/chaos-run.ts';
 import { runCommand } from '../support/command.ts';

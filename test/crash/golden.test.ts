@@ -4,8 +4,8 @@
  * manifest names is read, and the replicas agree.
  */
 import { expect, it, onTestFinished } from 'vitest';
-import type { ShownScrubs } from '../../src/cli/scrub.ts';
-import type { ShownStatus } from '../../src/cli/status.ts';
+import type { ShownScrubs } from '../../src/cli/admin/scrub.ts';
+import type { ShownStatus } from '../../src/cli/admin/status.ts';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { partitionOf } from '../../src/common/hash.ts';
 import { PROTOCOL_MAX } from '../../src/common/limits.ts';

@@ -4,7 +4,7 @@
  */
 import { expect, it, onTestFinished } from 'vitest';
 import { UPGRADE_FAULTS } from '../../src/chaos/faults/upgrades.ts';
-import type { ShownScrubs } from '../../src/cli/scrub.ts';
+import type { ShownScrubs } from '../../src/cli/admin/scrub.ts';
 import { connect } from '../../src/client/index.ts';
 import { PROTOCOL_MAX } from '../../src/common/limits.ts';
 import { createRandom } from '../../src/common/random.ts';

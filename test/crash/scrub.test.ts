@@ -4,7 +4,7 @@
  */
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import type { ShownScrubs } from '../../src/cli/scrub.ts';
+import type { ShownScrubs } from '../../src/cli/admin/scrub.ts';
 import { connect } from '../../src/client/index.ts';
 import { grpcConnector } from '../../src/wire/dial/connections.ts';
 import { makeHello } from '../../src/wire/protocol/handshake.ts';

@@ -1,6 +1,6 @@
 /** What is written before the damage, and every kind of operation held against it afterwards. A wrong answer throws. */
 import { deepStrictEqual as same } from 'node:assert';
-import { exportLines } from '../../src/cli/export.ts';
+import { exportLines } from '../../src/cli/import-export/export.ts';
 import type { RingkeepClient } from '../../src/client/index.ts';
 import type { LostRange } from '../../src/common/damage.ts';
 import { partitionOf } from '../../src/common/hash.ts';

@@ -9,7 +9,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { table } from '../../src/cli/output.ts';
+import { table } from '../../src/cli/shared/output.ts';
 import { COURSES, Lane, type Outcome, type Trial } from './trial.ts';
 
 const QUICK = ['--at-rest=1..24', '--running=1..6', '--alone=1..12'];

@@ -6,7 +6,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import type { ShownStatus } from '../../src/cli/status.ts';
+import type { ShownStatus } from '../../src/cli/admin/status.ts';
 import { runCommand } from '../support/command.ts';
 import { ClusterProcess, eventually, freePort } from '../support/processes.ts';
 

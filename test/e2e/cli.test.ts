@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { ShownStatus } from '../../src/cli/status.ts';
+import type { ShownStatus } from '../../src/cli/admin/status.ts';
 import { eventually, type OperatedCluster, sharedCluster } from '../support/cluster.ts';
 import { type CommandResult, runCommand } from '../support/command.ts';
 

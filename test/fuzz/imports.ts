@@ -1,9 +1,9 @@
 /** Files as `import` reads them, and values as `put -` does. */
 import { readFileSync } from 'node:fs';
 import { gzipSync } from 'node:zlib';
-import { shown } from '../../src/cli/export-row.ts';
-import { beginReading, type ReadingOptions } from '../../src/cli/import/formats.ts';
-import { encodeInput } from '../../src/cli/values.ts';
+import { shown } from '../../src/cli/import-export/export-row.ts';
+import { beginReading, type ReadingOptions } from '../../src/cli/import-export/formats.ts';
+import { encodeInput } from '../../src/cli/keys/input-value.ts';
 import { RingkeepError } from '../../src/common/errors.ts';
 import { chunksOf, oneOf, type Target } from './target.ts';
 

@@ -3,7 +3,7 @@
  * Checksums stop nearly every mutation at the door, so the second target mutates a form without them, and without lengths and
  * padding, and makes these right afterwards: a log as a writer with a bug would leave it.
  */
-import { dumpText } from '../../src/cli/waldump.ts';
+import { dumpText } from '../../src/cli/services/waldump.ts';
 import { crc32c } from '../../src/common/crc32c.ts';
 import { RingkeepError } from '../../src/common/errors.ts';
 import { dumpWal } from '../../src/node/wal/dump.ts';

@@ -1,6 +1,6 @@
 /** The command `completion`: prints a shell's script for all commands of the program. It installs nothing. */
 import { Argument, type Command } from 'commander';
-import { EXIT, print } from '../output.ts';
+import { EXIT, print } from '../shared/output.ts';
 import { outlineOf } from './outline.ts';
 import { SCRIPTS } from './scripts.ts';
 

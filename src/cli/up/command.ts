@@ -9,15 +9,15 @@ import { RingkeepError } from '../../common/errors.ts';
 import { PARTITIONS_MAX, REPLICATION_FACTOR_MAX } from '../../common/limits.ts';
 import { LOG_LEVELS, type LogLevel } from '../../common/log.ts';
 import { describe } from '../../wire/protocol/index.ts';
-import { count, withJson } from '../common-options.ts';
-import { EXIT, surviveClosedOutput } from '../output.ts';
-import { newClusterAckOption } from '../service-commands.ts';
+import { count, withJson } from '../shared/connection.ts';
+import { EXIT, surviveClosedOutput } from '../shared/output.ts';
+import { newClusterAckOption } from '../services/commands.ts';
 import { STOP_SIGNALS, startInBackground } from './background.ts';
 import { Cluster } from './cluster.ts';
 import { type Layout, openLayout } from './layout.ts';
 import { DATA_DEFAULT, shortPath } from './place.ts';
 import { Report } from './report.ts';
-import { Vigil } from './vigil.ts';
+import { Vigil } from './watchdog.ts';
 
 interface UpFlags {
   readonly nodes?: number;

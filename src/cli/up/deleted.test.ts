@@ -7,7 +7,7 @@ import { crc32c } from '../../common/crc32c.ts';
 import { stopUp } from './down.ts';
 import { type Layout, openLayout } from './layout.ts';
 import { commandFor, findCluster } from './place.ts';
-import { Vigil } from './vigil.ts';
+import { Vigil } from './watchdog.ts';
 
 let root: string;
 let data: string;

@@ -6,8 +6,8 @@ import { existsSync, readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { RingkeepError } from '../../common/errors.ts';
-import { count, withJson } from '../common-options.ts';
-import { EXIT, print, printJson } from '../output.ts';
+import { count, withJson } from '../shared/connection.ts';
+import { EXIT, print, printJson } from '../shared/output.ts';
 import { isInUse, pidIn, wantStop } from './layout.ts';
 import { commandFor, findCluster, shortPath, withData } from './place.ts';
 

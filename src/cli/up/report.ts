@@ -5,8 +5,8 @@
  */
 import { join } from 'node:path';
 import { createLog, type Log, type LogFields } from '../../common/log.ts';
-import { URL_DEFAULT } from '../common-options.ts';
-import { note, print, printJson } from '../output.ts';
+import { URL_DEFAULT } from '../shared/connection.ts';
+import { note, print, printJson } from '../shared/output.ts';
 import { handOver } from './background.ts';
 import type { ReadyLine } from './child.ts';
 import type { ReadyCluster } from './cluster.ts';

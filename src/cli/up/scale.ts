@@ -6,11 +6,11 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { RingkeepError } from '../../common/errors.ts';
-import { type ClusterOptions, clusterStatus, count, withJson } from '../common-options.ts';
-import { drained, drainedText } from '../members.ts';
-import { askMoves, moveAll } from '../moves.ts';
-import { EXIT, note, print, printJson } from '../output.ts';
-import type { ShownMoves } from '../shown-moves.ts';
+import { type ClusterOptions, clusterStatus, count, withJson } from '../shared/connection.ts';
+import { drained, drainedText } from '../admin/members.ts';
+import { askMoves, moveAll } from '../admin/moves.ts';
+import { EXIT, note, print, printJson } from '../shared/output.ts';
+import type { ShownMoves } from '../admin/shown-moves.ts';
 import { isInUse, readRunning, wantNodes } from './layout.ts';
 import { commandFor, findCluster, withData } from './place.ts';
 

@@ -1,0 +1,107 @@
+/** The command `damage`: what the nodes have found and done, which keys are lost, and giving these up. */
+
+import type { Command } from 'commander';
+import type { DamageReport } from '../../common/damage.ts';
+import { RingkeepError } from '../../common/errors.ts';
+import { PARTITIONS_MAX } from '../../common/limits.ts';
+import { grpcConnector } from '../../wire/dial/index.ts';
+import { makeHello } from '../../wire/protocol/index.ts';
+import { type ClusterOptions, clusterStatus, count, withCluster } from '../shared/connection.ts';
+import { answerByStatus, EXIT, note, print, printJson } from '../shared/output.ts';
+import { confirm } from '../shared/question.ts';
+import { damageIn, damageLines, lostLine } from './shown-damage.ts';
+import { askNodes } from './status.ts';
+
+interface DamageFlags extends ClusterOptions {
+  readonly giveUp: boolean;
+  readonly partition?: number;
+  readonly yes: boolean;
+}
+
+interface NodeDamage {
+  readonly id: string;
+  readonly clientAddress: string;
+  /** Null: it does not answer, or is too old to tell. */
+  readonly damage: DamageReport | null;
+}
+
+const AFTERWARDS =
+  'Once they are given up, each of these keys is as the store has it: right, absent, or with an earlier value.';
+
+async function ask(flags: DamageFlags): Promise<NodeDamage[]> {
+  const { topology } = await clusterStatus(flags);
+  const nodes = topology?.nodes.filter(({ membership }) => membership !== 'NODE_GONE') ?? [];
+  const reports = await askNodes(nodes, flags.timeout, damageIn);
+  return nodes
+    .map(({ id, clientAddress }) => ({ id, clientAddress, damage: reports.get(id) ?? null }))
+    .sort((a, b) => a.id.localeCompare(b.id, 'en', { numeric: true }));
+}
+
+async function tell(nodes: readonly NodeDamage[], { json }: DamageFlags): Promise<boolean> {
+  const isLost = nodes.some(({ damage }) => damage !== null && damage.lost.length > 0);
+  const lines = nodes.flatMap(({ id, damage }) => damageLines(id, damage));
+  if (isLost)
+    lines.push('', 'What needs these keys is refused until `ringkeep damage --give-up`.', AFTERWARDS);
+  await (json ? printJson({ nodes }) : print(lines.join('\n') || 'No node tells of damage.'));
+  return !isLost;
+}
+
+async function isConfirmed(): Promise<boolean> {
+  if (!process.stdin.isTTY)
+    throw new RingkeepError('INVALID_ARGUMENT', 'nobody is there to ask: add --yes to give them up');
+  return confirm('Give them up?');
+}
+
+async function giveUp(nodes: readonly NodeDamage[], flags: DamageFlags): Promise<boolean> {
+  const lostOf = ({ damage }: NodeDamage) =>
+    damage?.lost.filter(({ partition }) => partition === (flags.partition ?? partition)) ?? [];
+  const hit = nodes.filter((node) => lostOf(node).length > 0);
+  if (hit.length > 0) {
+    if (!(flags.json && flags.yes))
+      note(
+        [...hit.flatMap((node) => lostOf(node).map((range) => lostLine(node.id, range))), AFTERWARDS].join(
+          '\n',
+        ),
+      );
+    if (!flags.yes && !(await isConfirmed())) return false;
+  }
+  let ranges = 0;
+  for (const node of hit) {
+    const partitions = [...new Set(lostOf(node).map(({ partition }) => partition))];
+    ranges += (
+      await grpcConnector.giveUp(node.clientAddress, makeHello({ role: 'client' }), partitions, flags.timeout)
+    ).ranges;
+  }
+  const text =
+    ranges === 0
+      ? 'There is nothing to give up.'
+      : `Gave up ${ranges} range${ranges === 1 ? '' : 's'} of keys.`;
+  await (flags.json ? printJson({ ranges }) : print(text));
+  return true;
+}
+
+/** Adds the command `damage`. `done` is told its exit status. */
+export function addDamageCommand(program: Command, done: (status: number) => void): void {
+  const command = program
+    .command('damage')
+    .description('show what was damaged, and give up keys that are lost');
+  withCluster(command)
+    .option('--give-up', 'stop refusing the keys that a partition’s only replica has lost', false)
+    .option('--partition <n>', 'give up only those of this partition', count(0, PARTITIONS_MAX - 1))
+    .option('--yes', 'do not ask', false)
+    .addHelpText(
+      'after',
+      '\nExits with 1 while keys are lost, else with 3 if a node has not told; with 4 after an error.\n\nExamples:\n  ringkeep damage\n  ringkeep damage --give-up --partition 7\n',
+    )
+    .hook('preAction', answerByStatus)
+    .action(async (flags: DamageFlags) => {
+      if (!flags.giveUp && (flags.yes || flags.partition !== undefined))
+        command.error("error: options '--partition' and '--yes' go with '--give-up'");
+      const nodes = await ask(flags);
+      const silent = nodes.filter(({ damage }) => damage === null).map(({ id }) => id);
+      if (silent.length > 0 && !flags.json)
+        note(`No word from ${silent.join(', ')}: down, or of an earlier version.`);
+      if (!(await (flags.giveUp ? giveUp : tell)(nodes, flags))) done(EXIT.FAILED);
+      else done(silent.length > 0 ? EXIT.UNDECIDED : EXIT.OK);
+    });
+}

@@ -1,0 +1,61 @@
+/** What nodes tell of damage, as lines for people. Keys are quoted as in JSON, so that none of them speaks to the terminal. */
+import type { DamageReport, Finding, KeyPlace, LostRange } from '../../common/damage.ts';
+import { keyJson } from '../../common/text.ts';
+import type { StatusReply } from '../../wire/protocol/index.ts';
+
+/** Returns the report in a node's own status; null in one of an older node. */
+export function damageIn({ json }: StatusReply): DamageReport | null {
+  return json === '' ? null : ((JSON.parse(json) as { readonly damage?: DamageReport }).damage ?? null);
+}
+
+/** A bound that ends with a zero byte is the first one behind the key without it. */
+function boundOf({ keyspace, key }: KeyPlace): { readonly name: string; readonly isBehind: boolean } {
+  const bytes = Buffer.from(key, 'base64');
+  const isBehind = bytes.at(-1) === 0;
+  const name =
+    keyJson(isBehind ? bytes.subarray(0, -1) : bytes) +
+    (keyspace === '' ? '' : ` in keyspace ${JSON.stringify(keyspace)}`);
+  // JSON leaves the upper control characters as they are.
+  return { isBehind, name: name.replace(/\p{Cc}/gu, (sign) => `\\u00${sign.charCodeAt(0).toString(16)}`) };
+}
+
+/** Returns which keys of its partition a range has. */
+export function rangeText(range: LostRange): string {
+  if (range.internal) return 'records of idempotency keys, parts of salted counters';
+  const [from, to] = [range.from && boundOf(range.from), range.to && boundOf(range.to)];
+  if (from === null && to === null) return 'all keys';
+  if (from !== null && from.name === to?.name) return `the key ${from.name}`;
+  const begins = from === null ? '' : ` ${from.isBehind ? 'after' : 'from'} ${from.name}`;
+  return `keys${begins}${to === null ? '' : ` ${to.isBehind ? 'up to' : 'before'} ${to.name}`}`;
+}
+
+/** Returns the line of a range that a node has lost. */
+export function lostLine(node: string, range: LostRange): string {
+  return `${node} has lost, of partition ${range.partition}: ${rangeText(range)}`;
+}
+
+function partitionsText(partitions: readonly number[]): string {
+  return `partition${partitions.length === 1 ? '' : 's'} ${partitions.join(', ')}`;
+}
+
+function findingLine(node: string, { at, file, problem, action, partitions }: Finding): string {
+  const hit = partitions.length === 0 ? '' : ` (${partitionsText(partitions)})`;
+  return `${node} found damage at ${new Date(at).toISOString()} in ${file || 'a replica'}: ${problem}\n  ${action}${hit}`;
+}
+
+/** Returns what there is to say of a node, with so many findings and ranges at most. */
+export function damageLines(
+  node: string,
+  report: DamageReport | null,
+  most = Number.POSITIVE_INFINITY,
+): string[] {
+  if (report === null) return [];
+  const { findings, mending, lost, setAside } = report;
+  return [
+    ...findings.slice(-most).map((finding) => findingLine(node, finding)),
+    ...(mending.length === 0 ? [] : [`${node} waits for new replicas of ${partitionsText(mending)}`]),
+    ...setAside.map((path) => `${node} keeps a damaged store in ${path}`),
+    ...lost.slice(0, most).map((range) => lostLine(node, range)),
+    ...(Math.max(findings.length, lost.length) > most ? [`${node} has more: see \`ringkeep damage\``] : []),
+  ];
+}

@@ -1,0 +1,144 @@
+/**
+ * What an input is, by its content: JSON Lines, a JSON array or a table; and its records as lines, with what reads each.
+ * What is none of them counts as JSON Lines, whose lines then say what is wrong.
+ */
+import { RingkeepError } from '../../common/errors.ts';
+import { IMPORT_LINE_BYTES_MAX, IMPORT_ROW_BYTES_MAX } from '../../common/limits.ts';
+import { textOf } from '../../common/text.ts';
+import type { Row } from './export-row.ts';
+import { compact } from '../shared/json-source.ts';
+import { isJson } from '../keys/input-value.ts';
+import { type Boundary, CR, elementEnds, LF, lineEnds, rowEnds } from './boundaries.ts';
+import { type Chunks, decoded, notUtf8, peek } from './decoding.ts';
+import { columnOf, findHeader, type TableOptions } from './header.ts';
+import { type Line, LineSplitter } from './line-splitter.ts';
+import { mayRestore, parseRecord, type RecordOptions } from './records.ts';
+import { type Header, listed, rowReader } from './table.ts';
+
+/** Formats by the names that `--format` takes. */
+export const FORMATS = ['jsonl', 'json', 'csv', 'tsv'] as const;
+
+/** What a person has said of an input. */
+export interface ReadingOptions extends RecordOptions, TableOptions {
+  readonly format?: (typeof FORMATS)[number];
+  readonly encoding?: string;
+  /** Is told what may be a mistake, perhaps more than once. */
+  readonly warn?: (message: string) => void;
+}
+
+/** An input whose format is known. */
+export interface Reading {
+  /** Of a table. */
+  readonly header: Header | null;
+  /** Whether the lines have another encoding than the input. */
+  readonly isConverted: boolean;
+  /** Without title and header. They reject with RingkeepError INVALID_ARGUMENT where the input cannot be read on. */
+  readonly lines: AsyncIterable<Line>;
+  /** Returns what is stored of a line; null for a blank one. Throws RingkeepError that says what is wrong with it. */
+  rowOf(line: Line): Row | null;
+}
+
+interface Format {
+  readonly header: Header | null;
+  readonly boundary: Boundary;
+  isRecord(line: Line): boolean;
+  rowOf(text: string): Row | null;
+}
+
+const HEAD_BYTES = 256 * 1024;
+/** Enough to know the format, so that a pipe that brings a record now and then is not waited for. */
+const JSON_LINE = /^\ufeff?[ \t]*\{[ \t]*"[^"\n][^\n]*\n/m;
+const TWO_JSON_LINES = /^\{.*\}\r?\n\{/m;
+/** UTF-8 of accents, quotes and Cyrillic, read in a Windows code page. */
+const GARBLED = /[ÃĂ][¤¶¼ŸĽź©¨«§±³]|â€|Р[°µѕё]/;
+const ARRAY = /^\s*\[\s*([{\]]|$)|^\s*[{[][ \t]*[\r\n][\r\n \t]*["\d[]/;
+const ARRAY_THEN_LINES = /^\s*\[[^\n]*\]\r?\n\s*\{/;
+
+function jsonLines(newline: number, options: RecordOptions): Format {
+  return {
+    header: null,
+    boundary: lineEnds(newline),
+    isRecord: () => true,
+    rowOf: (text) => parseRecord(text.trim(), options),
+  };
+}
+
+function jsonArray(newline: number, options: RecordOptions): Format {
+  return {
+    header: null,
+    boundary: elementEnds(newline),
+    isRecord: ({ bytes }) => bytes?.some((byte) => byte > 0x20) ?? true,
+    rowOf: (text) => parseRecord(isJson(text) ? compact(text) : text.trim(), options),
+  };
+}
+
+function table(newline: number, header: Header, { key: wanted, codec, warn }: ReadingOptions): Format {
+  const jsonOf = rowReader(header);
+  const key = columnOf(header, wanted);
+  if (wanted !== undefined && key === undefined) {
+    const text = `there is no column "${wanted}"; line ${header.line.number} has ${listed(header.names)}`;
+    throw new RingkeepError('INVALID_ARGUMENT', text);
+  }
+  return {
+    header,
+    boundary: rowEnds(newline, header),
+    isRecord: ({ end, bytes }) => end > header.line.end && bytes?.length !== 0,
+    rowOf: (text) => {
+      const json = jsonOf(text);
+      const row = json === null ? null : parseRecord(json, { key, codec });
+      if (row?.key[0] === 0x20 || row?.key.at(-1) === 0x20)
+        warn?.('some keys begin or end with a space, and are stored with it');
+      return row;
+    },
+  };
+}
+
+function formatOf(head: Buffer, options: ReadingOptions): Format {
+  const format = options.format ?? ((options.delimiter ?? options.headerLine) === undefined ? null : 'csv');
+  const text = head.toString();
+  const newline = /^[^\r\n]*\r+[^\r\n]/.test(text) && !JSON_LINE.test(text) ? CR : LF;
+  const isArray = ARRAY.test(text) && !ARRAY_THEN_LINES.test(text) && !TWO_JSON_LINES.test(text);
+  if (format === null ? isArray : format === 'json') return jsonArray(newline, options);
+  const isLines = /^\s*\{\s*"/.test(text) || isJson(/^\{.+\}$/m.exec(text)?.[0] ?? '');
+  if (format === null ? isLines : format === 'jsonl') return jsonLines(newline, options);
+  const header = findHeader(head, newline, format === 'tsv' ? { delimiter: '\t', ...options } : options);
+  if (header === undefined) return jsonLines(newline, options);
+  const hasKey = columnOf(header, options.key) !== undefined;
+  const isTable = format !== null || hasKey || (header.names.length > 1 && !/^\ufeff?[ \t]*[{[]/m.test(text));
+  return isTable ? table(newline, header, options) : jsonLines(newline, options);
+}
+
+async function* linesOf(
+  chunks: Chunks,
+  { boundary, isRecord }: Format,
+  bytesMax: number,
+): AsyncGenerator<Line> {
+  const splitter = new LineSplitter(bytesMax, boundary);
+  for await (const chunk of chunks) for (const line of splitter.push(chunk)) if (isRecord(line)) yield line;
+  yield* [...splitter.finish()].filter(isRecord);
+  boundary.finish?.();
+}
+
+/** Reads as much of an input as tells its format. Rejects with RingkeepError INVALID_ARGUMENT. */
+export async function beginReading(input: Chunks, options: ReadingOptions): Promise<Reading> {
+  const { text, isConverted } = await decoded(input, options.encoding);
+  let seen = Buffer.alloc(0);
+  const { all } = await peek(text, (head) => {
+    seen = Buffer.concat([seen, ...head.slice(-1)]);
+    return seen.length >= HEAD_BYTES || JSON_LINE.test(seen.toString());
+  });
+  const format = formatOf(seen.subarray(0, HEAD_BYTES), options);
+  const bytesMax = mayRestore(options) ? IMPORT_ROW_BYTES_MAX : IMPORT_LINE_BYTES_MAX;
+  const rowOf = ({ bytes }: Line): Row | null => {
+    if (bytes === null)
+      throw new RingkeepError('VALUE_TOO_LARGE', 'the line is too long, also for the file of rejected lines');
+    const line = textOf(bytes);
+    if (line === null) throw notUtf8(bytes);
+    if (isConverted && options.encoding !== undefined && GARBLED.test(line))
+      options.warn?.('some lines look like UTF-8, which --encoding garbles');
+    // DOS programs end a file with Ctrl-Z.
+    const content = line.endsWith('\x1a') ? line.slice(0, -1) : line;
+    return content.trim() === '' ? null : format.rowOf(content);
+  };
+  return { header: format.header, isConverted, lines: linesOf(all, format, bytesMax), rowOf };
+}

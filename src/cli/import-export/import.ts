@@ -1,0 +1,173 @@
+/** The command `import`: its options, and where a run begins. */
+import { existsSync } from 'node:fs';
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import type { Ack, RingkeepClient } from '../../client/index.ts';
+import { RingkeepError } from '../../common/errors.ts';
+import {
+  type ClusterOptions,
+  clusterStatus,
+  count,
+  withClient,
+  withCluster,
+  withKeyspace,
+} from '../shared/connection.ts';
+import { MARK } from './export-row.ts';
+import { ackOf, ackOption, operationsOn } from '../keys/commands.ts';
+import { note } from '../shared/output.ts';
+import { isJson } from '../keys/input-value.ts';
+import { Checkpoint, NOTHING_DONE } from './checkpoint.ts';
+import { isEncoding } from './decoding.ts';
+import { dryRun } from './dry-run.ts';
+import { FORMATS, type ReadingOptions } from './formats.ts';
+import type { ImporterOptions } from './importer.ts';
+import { firstLines, type Input, isInput, openInput, skipTo } from './input.ts';
+import { ImportRun, type RunFlags, type Start, warner } from './run.ts';
+import { listed } from './table.ts';
+
+interface ImportFlags extends ClusterOptions, Omit<ReadingOptions, 'warn'>, RunFlags {
+  readonly keyspace: string;
+  readonly ack?: Ack;
+  readonly dryRun?: boolean;
+}
+
+/** Long enough for a failover, several of them, within one write. */
+const TIMEOUT_MS = 60_000;
+
+const HELP = `
+Format, gzip, UTF-16, delimiter and header are found by the content. Cells of a table are stored as text.
+A key is text or a whole number below 2^53 in plain digits. The last record of a key wins.
+An import of a file that was interrupted goes on where it was when the same command is given again.
+The status is 1 if any line was left out as bad, by this run or an earlier one of the same import.
+
+Examples:
+  ringkeep import users.jsonl.gz --key id --keyspace users
+  ringkeep import customers.csv --key email --encoding windows-1252 --dry-run
+  ringkeep import backup.jsonl --keyspace users      # what export --with-keys has written
+`;
+
+/** Returns what writes rows into a keyspace. */
+export function writerTo(
+  client: RingkeepClient,
+  flags: Pick<ImportFlags, 'keyspace' | 'ack'>,
+): ImporterOptions['put'] {
+  const operations = operationsOn(client, flags.keyspace);
+  const options = ackOf(flags);
+  return ({ key, value, codec }, ttlMs) =>
+    operations.putEncoded(key, value, codec, ttlMs === null ? options : { ...options, ttlMs });
+}
+
+/** Opens what is imported without `--key`; unless that is an export, the command line is wrong. */
+async function openExport(file: string, flags: ImportFlags, command: Command): Promise<Input> {
+  if (file !== '-' && !existsSync(file))
+    command.error(`error: there is no file ${file}; name an export, or a file of records and their --key`);
+  const [lines, input] = await firstLines(await openInput(file, flags));
+  if (input.header === null && (lines.length === 0 || lines.some((line) => line.includes(`"${MARK}"`))))
+    return input;
+  const record = lines.find((line) => line.trimStart().startsWith('{') && isJson(line)) ?? '{}';
+  const names = input.header?.names ?? Object.keys(JSON.parse(record));
+  if (names.join() === 'key,value,version')
+    command.error(
+      `error: ${input.name} looks like an old export: --old-export restores its values, --key key stores whole lines`,
+    );
+  return command.error(
+    `error: name the field that is the key with --key <field>; ${input.name} has ${listed(names)}`,
+  );
+}
+
+async function checkpointOf(input: Input, flags: ImportFlags): Promise<Checkpoint | null> {
+  const { resume, keyspace, key = '', codec, format, delimiter, quotes, headerLine, oldExport } = flags;
+  if (resume === false || (resume === true && input.size === null)) return null;
+  const cluster = (await clusterStatus(flags)).topology?.clusterId ?? '';
+  const reading = [format, delimiter, quotes, headerLine, oldExport && 'old'].join('');
+  return new Checkpoint(resume === true ? `${input.name}.ringkeep-import` : resume, {
+    cluster,
+    keyspace,
+    key,
+    codec,
+    reading,
+  });
+}
+
+async function startOf(input: Input, flags: ImportFlags): Promise<Start> {
+  const checkpoint = await checkpointOf(input, flags);
+  const done = checkpoint?.read() ?? NOTHING_DONE;
+  if (done.end === 0) return { input, done, checkpoint };
+  if (await skipTo(input, done)) {
+    const bad = done.bad === 0 ? '' : `, ${done.bad} bad lines left out so far`;
+    if (!flags.json) note(`going on after line ${done.number} (${checkpoint?.path})${bad}`);
+    return { input, done, checkpoint };
+  }
+  input.close();
+  if (input.size === null) {
+    const text = `${input.name} does not begin as it did when the import was interrupted; remove ${checkpoint?.path} to start anew`;
+    throw new RingkeepError('INVALID_ARGUMENT', text);
+  }
+  if (!flags.json) note(`${input.name} has changed; starting from its beginning`);
+  return { input: await openInput(input.name, flags), done: NOTHING_DONE, checkpoint };
+}
+
+async function runImport(file: string, flags: ImportFlags, command: Command): Promise<number> {
+  const { key, oldExport, rejected, json, warn } = flags;
+  const input = await (key === undefined && !oldExport
+    ? openExport(file, flags, command)
+    : openInput(file, flags));
+  if (rejected !== undefined && isInput(file, rejected))
+    command.error('error: --rejected would write over the input; name another file');
+  const headerAt = input.header?.line.number ?? 1;
+  if (headerAt > 1) warn(`line ${headerAt} is the header; what stands above it is left out`);
+  if (flags.dryRun) return dryRun(input, json);
+  const start = await startOf(input, flags);
+  return withClient(flags, (client) => new ImportRun(writerTo(client, flags), start, flags).run());
+}
+
+function parseEncoding(text: string): string {
+  if (isEncoding(text)) return text.toLowerCase();
+  throw new InvalidArgumentError(
+    'Name one such as windows-1252, windows-1251, cp850, macroman, shift_jis or utf-16le.',
+  );
+}
+
+function parseDelimiter(text: string): string {
+  if (text === 'tab' || text === '\\t') return '\t';
+  if (/^[^"\r\n\u0080-\uffff]$/.test(text)) return text;
+  throw new InvalidArgumentError('It is one ASCII character, or the word tab.');
+}
+
+/** Adds the command `import`. `done` is told its exit status. */
+export function addImportCommand(program: Command, done: (status: number) => void): void {
+  const command = program.command('import').description('write the records of a file, or restore an export');
+  withKeyspace(withCluster(command, TIMEOUT_MS))
+    .argument('<file>', 'JSON Lines, a JSON array, CSV or TSV; - reads stdin')
+    .option('--key <field>', 'field or column that is the key; an export needs none')
+    .option('--dry-run', 'show the first records as they would be stored, and write nothing')
+    .addOption(
+      new Option('--old-export', 'restore rows that have key, value and version only').conflicts('key'),
+    )
+    .addOption(new Option('--format <format>', 'instead of what the content shows').choices(FORMATS))
+    .option('--delimiter <char>', 'between the cells of a table (default: , ; | or tab)', parseDelimiter)
+    .option('--header-line <n>', 'where the header of a table is', count(1, 2 ** 31))
+    .option('--quotes', 'cells of a table may stand in quotes, also over lines that look like rows')
+    .option('--no-quotes', 'quotes in a table are text, as in the TSV of databases')
+    .option(
+      '--encoding <name>',
+      'code page of a file that is not Unicode, such as windows-1252',
+      parseEncoding,
+    )
+    .addOption(
+      new Option('--codec <codec>', 'how records are stored; json keeps them byte for byte')
+        .choices(['json', 'msgpack'])
+        .default('json'),
+    )
+    .addOption(ackOption())
+    .option('--concurrency <n>', 'writes that are open at once', count(1, 4_096), 512)
+    .option('--max-errors <n>', 'bad lines to leave out before giving up', count(0, 2 ** 31), 100)
+    .option('--rejected <file>', 'where to keep bad lines (default: <file>.rejected)')
+    .addOption(
+      new Option('--resume <file>', 'where to keep how far it came').default(true, '<file>.ringkeep-import'),
+    )
+    .option('--no-resume', 'start from the beginning and remember nothing')
+    .addHelpText('after', HELP)
+    .action(async (file: string, flags: ImportFlags) =>
+      done(await runImport(file, { ...flags, warn: warner(flags.json) }, command)),
+    );
+}

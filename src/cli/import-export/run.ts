@@ -1,0 +1,193 @@
+/**
+ * One run of an import: puts the input, the importer, the checkpoint and the file of rejected lines together, and says how it went.
+ * INVARIANT: the checkpoint is removed only when every line was taken; in every other case it stays or is written.
+ */
+import { EXIT, note, print, printJson } from '../shared/output.ts';
+import { BAD_LINES_KEPT, type BadLine, type Checkpoint, type Done } from './checkpoint.ts';
+import { type ImportCounts, Importer, type ImporterOptions } from './importer.ts';
+import type { Input } from './input.ts';
+import { showProgress } from './progress.ts';
+import { Rejected } from './rejected.ts';
+
+/** The options of the command that a run goes by. */
+export interface RunFlags {
+  readonly json: boolean;
+  readonly concurrency: number;
+  readonly maxErrors: number;
+  /** A path, true for the default one, or false for none. */
+  readonly resume: string | boolean;
+  readonly rejected?: string;
+  readonly key?: string | undefined;
+  readonly oldExport?: boolean;
+  readonly warn: (message: string) => void;
+}
+
+/** Where a run begins. `done`: what earlier runs have done, up to where the input goes on. */
+export interface Start {
+  readonly input: Input;
+  readonly done: Done;
+  readonly checkpoint: Checkpoint | null;
+}
+
+const CHECKPOINT_MS = 1_000;
+
+/** What came of a run. */
+interface Summary extends ImportCounts {
+  readonly lines: number;
+  readonly bytes: number;
+  /** Line after which this run began; 0: the beginning. */
+  readonly resumedAfterLine: number;
+  readonly complete: boolean;
+  readonly ms: number;
+  /** The first BAD_LINES_KEPT of the bad ones. */
+  readonly badLines: readonly BadLine[];
+  /** Where this run has put bad lines. */
+  readonly rejected?: string;
+}
+
+/** Returns what tells a person, once each, what they should know and what stops nothing. */
+export function warner(json: boolean): (message: string) => void {
+  const told = new Set<string>();
+  return (message) => {
+    if (!told.has(message)) note(json ? JSON.stringify({ event: 'warning', message }) : message);
+    told.add(message);
+  };
+}
+
+function summaryText(
+  { imported, expired, bad, ms, lines, complete, rejected }: Summary,
+  goesOn: boolean,
+): string {
+  const rate = Math.round(imported / Math.max(ms / 1_000, 0.001)).toLocaleString('en');
+  let text = `imported ${imported.toLocaleString('en')} records in ${(ms / 1_000).toFixed(1)} s (${rate}/s)`;
+  if (expired !== undefined) text += `, ${expired} left out since their time to live is over`;
+  if (bad > 0) text += `, ${bad} bad lines left out`;
+  if (!complete)
+    text += `; stopped after line ${lines}${goesOn ? ', the same command goes on from there' : ''}`;
+  return rejected === undefined ? text : `${text}; mend the bad lines in ${rejected}, and import that file`;
+}
+
+/** Reads, writes, remembers how far it came. */
+export class ImportRun {
+  readonly #flags: RunFlags;
+  readonly #start: Start;
+  readonly #importer: Importer;
+  readonly #badLines: BadLine[];
+  readonly #startedAt = performance.now();
+  #checkpoint: Checkpoint | null;
+  #rejected: Rejected | null;
+  /** Rows of the export, once its last one has told them. */
+  #exported: number | undefined;
+
+  constructor(put: ImporterOptions['put'], start: Start, flags: RunFlags) {
+    const { input, done, checkpoint } = start;
+    this.#flags = flags;
+    this.#start = start;
+    this.#badLines = [...done.badLines];
+    this.#checkpoint = checkpoint;
+    this.#rejected = new Rejected(input, flags.rejected, done.bad > 0);
+    this.#importer = new Importer({
+      rowOf: (line) => {
+        const row = input.rowOf(line);
+        if (row?.rows !== undefined) this.#exported = (this.#exported ?? 0) + row.rows;
+        return row;
+      },
+      concurrency: flags.concurrency,
+      errorsMax: flags.maxErrors,
+      done,
+      put,
+      onBadLine: (line, leftOut) => this.#badLine(line, leftOut),
+      onEnding: () => input.close(),
+    });
+  }
+
+  /** Resolves with the exit status; rejects with what stopped the import. */
+  async run(): Promise<number> {
+    const { input } = this.#start;
+    const stop = () => this.#importer.stop();
+    process.once('SIGINT', stop).once('SIGTERM', stop);
+    const saving = setInterval(() => {
+      const failure = this.#save(false);
+      if (failure !== null) this.#importer.abort(failure);
+    }, CHECKPOINT_MS);
+    const endProgress = showProgress(() => ({
+      records: this.#importer.counts.imported,
+      bytes: input.bytesRead(),
+      bytesTotal: input.size,
+    }));
+    let complete = false;
+    let failure: unknown;
+    try {
+      complete = await this.#importer.run(input.lines);
+    } finally {
+      clearInterval(saving);
+      endProgress();
+      process.off('SIGINT', stop).off('SIGTERM', stop);
+      this.#rejected?.close();
+      failure = this.#save(complete);
+      await this.#showSummary(complete);
+    }
+    if (failure !== null) throw failure;
+    if (!complete) return EXIT.INTERRUPTED;
+    if (this.#flags.key === undefined && !this.#flags.oldExport) this.#checkWhole();
+    return this.#importer.counts.bad > 0 ? EXIT.FAILED : EXIT.OK;
+  }
+
+  /** Only warns: a part of an export may be what was wanted. */
+  #checkWhole(): void {
+    const { imported, expired = 0, bad } = this.#importer.counts;
+    const { input, done } = this.#start;
+    const met = imported + expired + bad;
+    if (this.#exported === undefined)
+      this.#flags.warn(
+        `${input.name} lacks the last row of its export: it is empty, cut off, or a part of one`,
+      );
+    else if (done.end === 0 && met < this.#exported)
+      this.#flags.warn(`${input.name} has ${met} of the ${this.#exported} rows that were exported`);
+  }
+
+  /** Writes the checkpoint, or removes it. Returns the error if that fails for one that was asked for by name. */
+  #save(complete: boolean): unknown {
+    const { done } = this.#importer;
+    try {
+      if (complete) this.#checkpoint?.remove();
+      else if (done.end > this.#start.done.end) this.#checkpoint?.write(done);
+    } catch (error) {
+      this.#checkpoint = null;
+      if (this.#flags.resume !== true) return error;
+      const text = `going on without a checkpoint (${(error as Error).message}); --resume FILE keeps one elsewhere`;
+      this.#flags.warn(text);
+    }
+    return null;
+  }
+
+  #badLine(line: BadLine, leftOut: Uint8Array | null): void {
+    if (this.#badLines.length < BAD_LINES_KEPT) {
+      this.#badLines.push(line);
+      if (!this.#flags.json) note(`line ${line.line}: ${line.code} ${line.message}`);
+    }
+    try {
+      if (leftOut !== null) this.#rejected?.add(leftOut);
+    } catch (error) {
+      this.#rejected = null;
+      this.#flags.warn(`bad lines from line ${line.line} on are not kept (${(error as Error).message})`);
+    }
+  }
+
+  #showSummary(complete: boolean): Promise<void> {
+    const { position, counts } = this.#importer;
+    const rejected = this.#rejected?.path;
+    const summary: Summary = {
+      ...counts,
+      lines: position.number,
+      bytes: position.end,
+      resumedAfterLine: this.#start.done.number,
+      complete,
+      ms: Math.round(performance.now() - this.#startedAt),
+      badLines: this.#badLines,
+      ...(rejected ? { rejected } : {}),
+    };
+    if (this.#flags.json) return printJson({ event: 'imported', ...summary });
+    return print(summaryText(summary, this.#checkpoint !== null));
+  }
+}

@@ -1,0 +1,154 @@
+/**
+ * The commands `scan` and `watch`: keys of a keyspace in their order, and what changes of them, a line each.
+ * INVARIANT: a line is whole, and written before the next change is asked for: a reader that is slow slows the watch down, and nothing else.
+ */
+
+import { type Command, Option } from 'commander';
+import type { RangeOptions, ScannedEntry, ScannedKey, Watch } from '../../client/index.ts';
+import { type Stored, scanStored, watchStored } from '../../client/stored.ts';
+import { keyJson } from '../../common/text.ts';
+import { type ClusterOptions, count, withClient, withCluster, withKeyspace } from '../shared/connection.ts';
+import { operationsOn } from './commands.ts';
+import { EXIT, note, print } from '../shared/output.ts';
+import { shownValue } from './shown-value.ts';
+
+interface RangeFlags extends ClusterOptions, RangeOptions {
+  readonly keyspace: string;
+  readonly keys: boolean;
+  readonly limit?: number;
+}
+
+interface ScanFlags extends RangeFlags {
+  readonly reverse: boolean;
+  readonly count: boolean;
+}
+
+interface WatchFlags extends RangeFlags {
+  readonly from?: string;
+  readonly snapshot: boolean;
+}
+
+const LIMIT_MAX = 2 ** 31;
+
+function withRange(command: Command): Command {
+  return withKeyspace(withCluster(command))
+    .argument('[prefix]', 'what the keys begin with', '')
+    .option('--gt <key>', 'keys after this one only')
+    .addOption(new Option('--gte <key>', 'this key and those after it only').conflicts('gt'))
+    .option('--lt <key>', 'keys before this one only')
+    .addOption(new Option('--lte <key>', 'this key and those before it only').conflicts('lt'))
+    .option('--keys', 'without values', false)
+    .option('--limit <n>', 'end after so many', count(1, LIMIT_MAX));
+}
+
+function boundsOf({ gt, gte, lt, lte }: RangeFlags): RangeOptions {
+  const bounds = Object.entries({ gt, gte, lt, lte }).filter(([, key]) => key !== undefined);
+  return Object.fromEntries(bounds) as RangeOptions;
+}
+
+/** Whether text can stand between tabs on a line of a terminal. */
+function isLine(text: string): boolean {
+  return !/\p{Cc}/u.test(text);
+}
+
+/** A value on one line: text as it is where that is a line, else JSON. */
+function valueText(value: Stored): string {
+  const { json, bare } = shownValue(value);
+  return typeof bare === 'string' && isLine(bare) ? bare : json;
+}
+
+/** Returns what a scan has met as a line: JSON, or the key and a tab before its value. */
+function entryLine(entry: ScannedKey & { readonly value?: Stored | undefined }, json: boolean): string {
+  const { key, keyBytes, version, expiresAt, value: stored } = entry;
+  const name = isLine(key) && !key.includes('\ufffd') ? key : keyJson(keyBytes);
+  if (!json) return stored === undefined ? name : `${name}\t${valueText(stored)}`;
+  const value = stored === undefined ? '' : `,"value":${shownValue(stored).json}`;
+  const expiry = expiresAt === null ? '' : `,"expiresAt":${expiresAt}`;
+  return `{"key":${keyJson(keyBytes)}${value},"version":${version}${expiry}}`;
+}
+
+async function scan(prefix: string, flags: ScanFlags): Promise<void> {
+  await withClient(flags, async (client) => {
+    const keyspace = operationsOn(client, flags.keyspace);
+    const { timeout: timeoutMs, json, keys, reverse, limit } = flags;
+    if (flags.count) {
+      const found = await keyspace.count(prefix, { ...boundsOf(flags), timeoutMs });
+      return print(json ? `{"count":${found}}` : `${found}`);
+    }
+    const options = { ...boundsOf(flags), timeoutMs, reverse, ...(limit === undefined ? {} : { limit }) };
+    const found: AsyncIterable<ScannedKey | ScannedEntry<Stored>> = keys
+      ? keyspace.keys(prefix, options)
+      : scanStored(keyspace.context, prefix, options);
+    for await (const entry of found) await print(entryLine(entry, json));
+  });
+}
+
+async function tell(
+  changes: Watch<Stored>,
+  { json, limit = Number.POSITIVE_INFINITY }: WatchFlags,
+): Promise<void> {
+  let told = 0;
+  for await (const { type, partition, initial, ...entry } of changes) {
+    const line = entryLine(entry, json);
+    if (json) {
+      const more = `"type":"${type}","partition":${partition},"initial":${initial},"token":"${changes.token}"`;
+      await print(`{${more},${line.slice(1)}`);
+    } else await print(`${type}\t${line}`);
+    told += 1;
+    if (told >= limit) return;
+  }
+}
+
+async function watch(prefix: string, flags: WatchFlags): Promise<void> {
+  await withClient(flags, async (client) => {
+    const keyspace = operationsOn(client, flags.keyspace);
+    const { from, snapshot, keys: keysOnly } = flags;
+    const start = from === undefined ? { snapshot } : { from };
+    const changes = watchStored(keyspace.context, prefix, { ...boundsOf(flags), ...start, keysOnly });
+    const stop = (): void => changes.close();
+    process.once('SIGINT', stop).once('SIGTERM', stop);
+    try {
+      await changes.ready();
+      await tell(changes, flags);
+      // With JSON, every line has it.
+      if (!flags.json) note(`to go on from here: --from ${changes.token}`);
+    } finally {
+      process.off('SIGINT', stop).off('SIGTERM', stop);
+    }
+  });
+}
+
+/** Adds the commands `scan` and `watch`. `done` is told the exit status. */
+export function addRangeCommands(program: Command, done: (status: number) => void): void {
+  withRange(program.command('scan').description('print keys and values in the order of the keys'))
+    .option('--reverse', 'from the last key to the first', false)
+    .addOption(new Option('--count', 'print only how many there are').default(false).conflicts(['limit']))
+    .addHelpText(
+      'after',
+      '\nA line is the key, a tab and the value; what is no text of one line is JSON.\n' +
+        '\nExamples:\n  ringkeep scan user:\n  ringkeep scan user: --keys --limit 10 --reverse\n' +
+        '  ringkeep scan --gte 2026-01 --lt 2026-02 --keyspace days --count\n',
+    )
+    .action(async (prefix: string, flags: ScanFlags) => {
+      await scan(prefix, flags);
+      done(EXIT.OK);
+    });
+  withRange(
+    program.command('watch').description('print every committed change of keys, until it is interrupted'),
+  )
+    .addOption(new Option('--snapshot', 'print what is there first').default(false))
+    .addOption(
+      new Option('--from <token>', 'go on where an earlier watch of the same keys has ended').conflicts(
+        'snapshot',
+      ),
+    )
+    .addHelpText(
+      'after',
+      '\nA line is `put` or `delete`, the key, and the value, with tabs between them. The token is printed at the end, and in every line of --json.\n' +
+        '\nExamples:\n  ringkeep watch user:\n  ringkeep watch --snapshot --keyspace orders --json\n',
+    )
+    .action(async (prefix: string, flags: WatchFlags) => {
+      await watch(prefix, flags);
+      done(EXIT.OK);
+    });
+}
