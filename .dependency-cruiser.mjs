@@ -16,6 +16,16 @@ const DIRECTIONS = {
     cli: ['client', 'router', 'node', 'wire', 'common'],
   },
 
+  'src/cli': {
+    shared: [],
+    keys: ['shared'],
+    admin: ['shared'],
+    services: ['shared'],
+    'import-export': ['shared'],
+    completion: ['shared'],
+    up: ['admin', 'shared'],
+  },
+
   'src/wire': {
     protocol: [],
     codecs: ['protocol'],

@@ -5,7 +5,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Command } from 'commander';
-import { EXIT, note, print, printJson } from '#src/cli/shared/output.ts';
+import { EXIT, note, print, printJson } from '#src/cli/shared/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { describe } from '#src/wire/protocol/index.ts';
 import { type Experiment, runExperiment } from './experiment.ts';

@@ -4,7 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { type ClusterOptions, collect, count, withCluster } from '#src/cli/shared/connection.ts';
+import { type ClusterOptions, collect, count, withCluster } from '#src/cli/shared/index.ts';
 import type { Ack, ReadLevel } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { PARTITIONS_MAX, REPLICATION_FACTOR_MAX } from '#src/common/limits.ts';

@@ -8,7 +8,7 @@ import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { loadavg, tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import type { Command } from 'commander';
-import { EXIT, showError } from '#src/cli/shared/output.ts';
+import { EXIT, showError } from '#src/cli/shared/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { describe } from '#src/wire/protocol/index.ts';
 import { monotonicMs } from './load/monotonic.ts';

@@ -1,7 +1,7 @@
 /**
  * What is told while a benchmark runs, on stderr: one row per second, with what the clients have told of the second before.
  */
-import { note } from '#src/cli/shared/output.ts';
+import { note } from '#src/cli/shared/index.ts';
 import { monotonicMs } from './load/monotonic.ts';
 import type { RunCollector } from './report/run-result.ts';
 

@@ -7,8 +7,7 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { Command } from 'commander';
-import { count } from '#src/cli/shared/connection.ts';
-import { EXIT, note, print } from '#src/cli/shared/output.ts';
+import { count, EXIT, note, print } from '#src/cli/shared/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { decimal, someOf } from '../options.ts';
 import { endWith, messageOf, noteCircumstances, withQuick, workIn } from '../program.ts';

@@ -4,8 +4,8 @@
  * after the other: some on the quiet cluster at each size, then as many as a change of size lasts.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import { statusAt } from '#src/cli/shared/connection.ts';
 import type { ShownMoves } from '#src/cli/admin/shown-moves.ts';
+import { statusAt } from '#src/cli/shared/index.ts';
 import { scaleTo } from '#src/cli/up/scale.ts';
 import { connect } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';

@@ -7,7 +7,7 @@ import { spawn } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { EXIT, note, print } from '#src/cli/shared/output.ts';
+import { EXIT, note, print } from '#src/cli/shared/index.ts';
 import type { BenchmarkDocument, ShownRun } from '../report/document.ts';
 import { findRoot } from '../servers/machine.ts';
 import { type CpuProfile, kindOf, type ProcessKind, sharesOf } from './budget.ts';

@@ -7,8 +7,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { Command, Option } from 'commander';
-import { count } from '#src/cli/shared/connection.ts';
-import { EXIT, note, print } from '#src/cli/shared/output.ts';
+import { count, EXIT, note, print } from '#src/cli/shared/index.ts';
 import type { ReadLevel } from '#src/client/index.ts';
 import { READ_LEVELS } from '../load/target.ts';
 import { decimal, someOf } from '../options.ts';

@@ -6,8 +6,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { Command, Option } from 'commander';
-import { count } from '#src/cli/shared/connection.ts';
-import { EXIT, note, print } from '#src/cli/shared/output.ts';
+import { count, EXIT, note, print } from '#src/cli/shared/index.ts';
 import { decimal } from '../options.ts';
 import { endWith, noteCircumstances, withQuick, workIn } from '../program.ts';
 import { describeMachine, findRoot } from '../servers/machine.ts';

@@ -6,8 +6,8 @@
 import { readFileSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
-import { clusterStatus } from '#src/cli/shared/connection.ts';
 import { type ShownStatus, showStatus } from '#src/cli/admin/status.ts';
+import { clusterStatus } from '#src/cli/shared/index.ts';
 import { Cluster } from '#src/cli/up/cluster.ts';
 import { type Layout, openLayout, type WantedShape } from '#src/cli/up/layout.ts';
 import { RingkeepError } from '#src/common/errors.ts';

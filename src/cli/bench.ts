@@ -1,5 +1,5 @@
 /** The place of the command `bench` in the command line. The benchmark is a folder of its own, beside the sources, and compiled after them. */
-import type { AddCommands } from './commands.ts';
+import type { AddCommands } from './shared/index.ts';
 
 /** Adds the command `bench`. */
 export const addBenchCommand: AddCommands = async (program, done) => {

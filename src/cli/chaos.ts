@@ -15,9 +15,7 @@ import type { ChaosSummary, Quantiles } from '../chaos/summary.ts';
 import type { ChaosCluster, Target } from '../chaos/target.ts';
 import { RingkeepError } from '../common/errors.ts';
 import { toJson } from '../common/text.ts';
-import { count, unreachable, withJson } from './shared/connection.ts';
-import { requireWritable } from './shared/files.ts';
-import { EXIT, print, showError } from './shared/output.ts';
+import { count, EXIT, print, requireWritable, showError, unreachable, withJson } from './shared/index.ts';
 
 interface ChaosFlags {
   readonly scenario: string;

@@ -19,9 +19,7 @@ import type { Illegal, KeyReport } from '../check/key-check.ts';
 import { renderTimeline } from '../check/timeline.ts';
 import type { HistoryEvent } from '../common/history.ts';
 import { toJson } from '../common/text.ts';
-import { withJson } from './shared/connection.ts';
-import { requireFile, requireWritable } from './shared/files.ts';
-import { EXIT, print, showError } from './shared/output.ts';
+import { EXIT, print, requireFile, requireWritable, showError, withJson } from './shared/index.ts';
 
 interface CheckFlags {
   readonly html?: string;

@@ -2,12 +2,9 @@
  * The table of commands: which file has which, in the order of the help. A call loads the one file that it needs.
  * INVARIANT: a row names exactly what its function adds, aliases too; commands.test.ts holds it.
  */
-import type { Command } from 'commander';
+import type { AddCommands } from './shared/index.ts';
 
-/** Adds commands to the program. `done` is told the exit status. */
-export type AddCommands = (program: Command, done: (status: number) => void) => void | Promise<void>;
-
-export interface CommandRow {
+interface CommandRow {
   readonly names: readonly string[];
   readonly load: () => Promise<AddCommands>;
   readonly isQuick: boolean;
@@ -40,7 +37,8 @@ export const COMMANDS: readonly CommandRow[] = [
   quick('scrub', async () => (await import('./admin/scrub.ts')).addScrubCommand),
   quick('damage', async () => (await import('./admin/damage.ts')).addDamageCommand),
   quick('ack', async () => (await import('./admin/ack.ts')).addAckCommand),
-  quick('put get incr add expire persist del delete clear', async () => (await import('./keys/commands.ts')).addKeyCommands),
+  quick('put get incr add expire persist', async () => (await import('./keys/commands.ts')).addKeyCommands),
+  quick('del delete clear', async () => (await import('./keys/deletions.ts')).addDeleteCommands),
   quick('batch', async () => (await import('./keys/batch.ts')).addBatchCommand),
   quick('scan watch', async () => (await import('./keys/ranges.ts')).addRangeCommands),
   plain('import', async () => (await import('./import-export/import.ts')).addImportCommand),

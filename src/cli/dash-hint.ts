@@ -3,13 +3,7 @@
  * INVARIANT: a call is shown only if the command takes its arguments.
  */
 import { type Argument, type Command, InvalidArgumentError } from 'commander';
-
-/** Returns a word as it is typed into bash, zsh or fish. */
-export function shellWord(word: string): string {
-  if (/^[\w@+:,./-][\w@%+=:,./-]*$/.test(word)) return word;
-  // Backslashes outside of the quotes too: fish reads them inside.
-  return `'${word.replace(/['\\]/g, "'\\$&'")}'`;
-}
+import { shellWord } from './shared/index.ts';
 
 /** Parts the options that the command knows, each with its value, from all other words. */
 function part(command: Command, args: readonly string[]): { options: string[][]; others: string[] } {

@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs';
 import { Command, CommanderError } from 'commander';
 import { rowsFor } from './commands.ts';
 import { dashHint } from './dash-hint.ts';
-import { EXIT, endOnClosedOutput, showError } from './shared/output.ts';
+import { EXIT, endOnClosedOutput, type SetStatus, showError } from './shared/index.ts';
 
 function version(): string {
   const file = new URL('../../package.json', import.meta.url);
@@ -18,11 +18,8 @@ function wantsJson(argv: readonly string[]): boolean {
   return argv.find((word) => word === '--json' || word === '--') === '--json';
 }
 
-/** Returns the program with the commands that `argv` (as `process.argv`) needs. `done` is told the exit status. */
-export async function buildProgram(
-  argv: readonly string[],
-  done: (status: number) => void,
-): Promise<Command> {
+/** Returns the program with the commands that `argv` (as `process.argv`) needs. */
+export async function buildProgram(argv: readonly string[], done: SetStatus): Promise<Command> {
   const json = wantsJson(argv);
   const [name = '', ...args] = argv.slice(2);
   let called: Command | undefined;
@@ -58,11 +55,6 @@ export async function buildProgram(
   return program;
 }
 
-/** Returns the exit status of what commander throws: help and version are fine, the rest is a wrong command line. */
-function usageStatus(error: CommanderError): number {
-  return error.exitCode === 0 ? EXIT.OK : EXIT.USAGE;
-}
-
 async function run(argv: readonly string[]): Promise<number> {
   const json = wantsJson(argv);
   let status: number = EXIT.OK;
@@ -73,7 +65,8 @@ async function run(argv: readonly string[]): Promise<number> {
     await program.parseAsync([...argv]);
     return status;
   } catch (error) {
-    if (error instanceof CommanderError) return usageStatus(error);
+    // Commander throws after the help and the version too.
+    if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.OK : EXIT.USAGE;
     return showError(error, json);
   }
 }

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay, setImmediate as nextTurn } from 'node:timers/promises';
 import { type ConnectOptions, connect, type Key, type RingkeepClient } from '../client/index.ts';
-import { checkNames, encodeKey } from '../client/options.ts';
+import { ACKS, checkNames, encodeKey } from '../client/options.ts';
 import { RingkeepError } from '../common/errors.ts';
 import { partitionOf } from '../common/hash.ts';
 import { REQUEST_TIMEOUT_MS_MAX, TTL_MS_MAX } from '../common/limits.ts';
@@ -18,16 +18,15 @@ import { type RunningRouter, startRouter } from '../router/index.ts';
 import type { Services } from '../wire/protocol/index.ts';
 import type { LossOptions, TestCluster, TestNode } from './api.ts';
 import { intercept } from './intercept.ts';
+import { LeakDetector } from './leak-detector.ts';
 import { LostReplies } from './lost-replies.ts';
 import { Network, ROUTER } from './network.ts';
 import { ANY_PORT, LocalNode, type NodeHome } from './node.ts';
 import { NODES_MAX, refuse, type Settings, span } from './options.ts';
 import { Overview } from './overview.ts';
-import { Reminder } from './leak-detector.ts';
 import { Eraser, hasDue } from './rows.ts';
 import { SteeredClock } from './steered-clock.ts';
 
-const ACKS = { leader: 'ACK_LEADER', quorum: 'ACK_QUORUM', all: 'ACK_ALL' } as const;
 /** Nodes that join together do so at once here. */
 const CONTROLLER = { settleMs: 200 };
 /** What is waited for is looked at in every turn of the event loop at first, then with pauses, and given up in the end. */
@@ -48,7 +47,7 @@ export class LocalCluster implements TestCluster {
   readonly #random: Random;
   readonly #directory: string | null;
   readonly #common: NodeHome['common'];
-  readonly #reminder: Reminder;
+  readonly #leakDetector: LeakDetector;
   readonly #nodes = new Map<string, LocalNode>();
   readonly #clients: RingkeepClient[] = [];
   readonly #clock = new SteeredClock();
@@ -72,7 +71,7 @@ export class LocalCluster implements TestCluster {
     this.#common = metrics ? { log, httpListen: ANY_PORT } : { log };
     const describe = () =>
       [`  ${this.url}, started`, ...(origin.stack ?? '').split('\n').slice(1, 3)].join('\n');
-    this.#reminder = new Reminder(describe, () => this.#removeFiles());
+    this.#leakDetector = new LeakDetector(describe, () => this.#removeFiles());
   }
 
   async start(): Promise<void> {
@@ -234,7 +233,7 @@ export class LocalCluster implements TestCluster {
 
   #intercept(id: string, services: Services): Services {
     const keyValue = this.#lost.before(services.keyValue!);
-    return intercept(this.#network, id, { ...services, keyValue }, () => this.#reminder.used());
+    return intercept(this.#network, id, { ...services, keyValue }, () => this.#leakDetector.used());
   }
 
   #idOf(node: TestNode | string): string {
@@ -251,7 +250,7 @@ export class LocalCluster implements TestCluster {
     if (this.#closing !== undefined)
       throw new RingkeepError('CLOSED', `the cluster at ${this.url} is closed`);
     if (this.#failure !== undefined) throw this.#failure;
-    this.#reminder.used();
+    this.#leakDetector.used();
   }
 
   #order<T>(step: () => T | Promise<T>): Promise<T> {
@@ -312,7 +311,7 @@ export class LocalCluster implements TestCluster {
   }
 
   async #close(): Promise<void> {
-    this.#reminder.closed();
+    this.#leakDetector.closed();
     for (const client of this.#clients) client.destroy();
     await this.#orders;
     this.#clock.close();

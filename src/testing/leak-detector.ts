@@ -9,10 +9,10 @@ const UNUSED_MS = 5_000;
 const SIGNALS = ['SIGTERM', 'SIGINT'] as const;
 /** Jest gives tests a copy, which hears nothing. */
 const realProcess: NodeJS.Process = runInThisContext('process');
-const open = new Set<Reminder>();
+const open = new Set<LeakDetector>();
 
 function abandonAll(): void {
-  for (const reminder of open) reminder.abandon();
+  for (const detector of open) detector.abandon();
 }
 
 function onSignal(signal: NodeJS.Signals): void {
@@ -29,7 +29,7 @@ function listen(how: 'prependListener' | 'off'): void {
   for (const signal of SIGNALS) events[how](signal, onSignal);
 }
 
-export class Reminder {
+export class LeakDetector {
   readonly #describe: () => string;
   readonly #removeFiles: () => void;
   readonly #timer: NodeJS.Timeout;

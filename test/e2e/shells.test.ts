@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { shellWord } from '../../src/cli/dash-hint.ts';
+import { shellWord } from '../../src/cli/shared/wording.ts';
 import { runCommand, runProgram } from '../support/command.ts';
 
 /** What is typed behind `ringkeep`, and its last word after a Tab. */

@@ -8,11 +8,16 @@ import { ackName } from '../../client/options.ts';
 import { ACK_DEFAULTS, type AckDefaults, type AckLevel } from '../../common/topology.ts';
 import { grpcConnector } from '../../wire/dial/index.ts';
 import { makeHello } from '../../wire/protocol/index.ts';
-import { ACK_LEVELS, atCluster, type ClusterOptions, clusterStatus, withCluster } from '../shared/connection.ts';
-import { EXIT, print, printJson } from '../shared/output.ts';
+import {
+  ACK_LEVELS,
+  atCluster,
+  clusterStatus,
+  type KeyspaceFlags,
+  printResult,
+  withCluster,
+} from '../shared/index.ts';
 
-interface AckFlags extends ClusterOptions {
-  readonly keyspace: string;
+interface AckFlags extends KeyspaceFlags {
   readonly unset: boolean;
 }
 
@@ -46,8 +51,8 @@ function text({ cluster, keyspaces }: ShownAcks): string {
   return [`cluster: ${cluster}`, ...own].join('\n');
 }
 
-/** Adds the command `ack`. `done` is told its exit status. */
-export function addAckCommand(program: Command, done: (status: number) => void): void {
+/** Adds the command `ack`. */
+export function addAckCommand(program: Command): void {
   const command = program.command('ack').description('show or set when writes are acknowledged by default');
   const level = new Argument('[level]', 'the new default; leave it out to see the current ones');
   withCluster(command)
@@ -68,8 +73,6 @@ export function addAckCommand(program: Command, done: (status: number) => void):
           ? (await clusterStatus(flags)).topology?.acks
           : await change(flags, wanted ?? null);
       const shown = showAcks(acks);
-      if (flags.json) await printJson(shown);
-      else await print(text(shown));
-      done(EXIT.OK);
+      await printResult(flags, shown, text(shown));
     });
 }

@@ -1,14 +1,23 @@
 /** The command `damage`: what the nodes have found and done, which keys are lost, and giving these up. */
-
 import type { Command } from 'commander';
 import type { DamageReport } from '../../common/damage.ts';
-import { RingkeepError } from '../../common/errors.ts';
 import { PARTITIONS_MAX } from '../../common/limits.ts';
 import { grpcConnector } from '../../wire/dial/index.ts';
 import { makeHello } from '../../wire/protocol/index.ts';
-import { type ClusterOptions, clusterStatus, count, withCluster } from '../shared/connection.ts';
-import { answerByStatus, EXIT, note, print, printJson } from '../shared/output.ts';
-import { confirm } from '../shared/question.ts';
+import {
+  answerByStatus,
+  type ClusterOptions,
+  clusterStatus,
+  confirm,
+  count,
+  EXIT,
+  invalid,
+  note,
+  plural,
+  printResult,
+  type SetStatus,
+  withCluster,
+} from '../shared/index.ts';
 import { damageIn, damageLines, lostLine } from './shown-damage.ts';
 import { askNodes } from './status.ts';
 
@@ -37,18 +46,17 @@ async function ask(flags: DamageFlags): Promise<NodeDamage[]> {
     .sort((a, b) => a.id.localeCompare(b.id, 'en', { numeric: true }));
 }
 
-async function tell(nodes: readonly NodeDamage[], { json }: DamageFlags): Promise<boolean> {
+async function tell(nodes: readonly NodeDamage[], flags: DamageFlags): Promise<boolean> {
   const isLost = nodes.some(({ damage }) => damage !== null && damage.lost.length > 0);
   const lines = nodes.flatMap(({ id, damage }) => damageLines(id, damage));
   if (isLost)
     lines.push('', 'What needs these keys is refused until `ringkeep damage --give-up`.', AFTERWARDS);
-  await (json ? printJson({ nodes }) : print(lines.join('\n') || 'No node tells of damage.'));
+  await printResult(flags, { nodes }, lines.join('\n') || 'No node tells of damage.');
   return !isLost;
 }
 
 async function isConfirmed(): Promise<boolean> {
-  if (!process.stdin.isTTY)
-    throw new RingkeepError('INVALID_ARGUMENT', 'nobody is there to ask: add --yes to give them up');
+  if (!process.stdin.isTTY) throw invalid('nobody is there to ask: add --yes to give them up');
   return confirm('Give them up?');
 }
 
@@ -57,12 +65,8 @@ async function giveUp(nodes: readonly NodeDamage[], flags: DamageFlags): Promise
     damage?.lost.filter(({ partition }) => partition === (flags.partition ?? partition)) ?? [];
   const hit = nodes.filter((node) => lostOf(node).length > 0);
   if (hit.length > 0) {
-    if (!(flags.json && flags.yes))
-      note(
-        [...hit.flatMap((node) => lostOf(node).map((range) => lostLine(node.id, range))), AFTERWARDS].join(
-          '\n',
-        ),
-      );
+    const lines = hit.flatMap((node) => lostOf(node).map((range) => lostLine(node.id, range)));
+    if (!(flags.json && flags.yes)) note([...lines, AFTERWARDS].join('\n'));
     if (!flags.yes && !(await isConfirmed())) return false;
   }
   let ranges = 0;
@@ -72,20 +76,16 @@ async function giveUp(nodes: readonly NodeDamage[], flags: DamageFlags): Promise
       await grpcConnector.giveUp(node.clientAddress, makeHello({ role: 'client' }), partitions, flags.timeout)
     ).ranges;
   }
-  const text =
-    ranges === 0
-      ? 'There is nothing to give up.'
-      : `Gave up ${ranges} range${ranges === 1 ? '' : 's'} of keys.`;
-  await (flags.json ? printJson({ ranges }) : print(text));
+  const text = ranges === 0 ? 'There is nothing to give up.' : `Gave up ${plural(ranges, 'range')} of keys.`;
+  await printResult(flags, { ranges }, text);
   return true;
 }
 
-/** Adds the command `damage`. `done` is told its exit status. */
-export function addDamageCommand(program: Command, done: (status: number) => void): void {
-  const command = program
-    .command('damage')
-    .description('show what was damaged, and give up keys that are lost');
-  withCluster(command)
+/** Adds the command `damage`. */
+export function addDamageCommand(program: Command, done: SetStatus): void {
+  const command = withCluster(program.command('damage'));
+  command
+    .description('show what was damaged, and give up keys that are lost')
     .option('--give-up', 'stop refusing the keys that a partition’s only replica has lost', false)
     .option('--partition <n>', 'give up only those of this partition', count(0, PARTITIONS_MAX - 1))
     .option('--yes', 'do not ask', false)

@@ -6,8 +6,7 @@ import type { Command } from 'commander';
 import { HOT_TOLD_DEFAULT, HOT_TOLD_MAX } from '../../common/limits.ts';
 import { keyJson } from '../../common/text.ts';
 import { type HotFigures, hotJson } from '../../wire/protocol/index.ts';
-import { type ClusterOptions, count, withClient, withCluster } from '../shared/connection.ts';
-import { EXIT, print, table } from '../shared/output.ts';
+import { type ClusterOptions, count, print, table, withClient, withCluster } from '../shared/index.ts';
 import { saltsTable } from './shown-salts.ts';
 
 interface HotFlags extends ClusterOptions {
@@ -30,11 +29,16 @@ export function hotText({ seconds, reads, writes, keys, partitions, nodes, salts
   const salted = salts.length === 0 ? [] : [saltsTable(salts)];
   if (keys.length === 0) return [[...lines, 'No key has been asked for.'].join('\n'), ...salted].join('\n\n');
   const figures = (one: { reads: number; writes: number; share: number }): string[] => [
-    ...[rate(one.reads), rate(one.writes), percent(one.share)],
+    rate(one.reads),
+    rate(one.writes),
+    percent(one.share),
   ];
   const rates = ['READS/S', 'WRITES/S', 'SHARE'];
   const keyRows = keys.map((one) => [
-    ...[keyJson(one.key), one.keyspace === '' ? '-' : one.keyspace, `${one.partition}`, ...figures(one)],
+    keyJson(one.key),
+    one.keyspace || '-',
+    `${one.partition}`,
+    ...figures(one),
   ]);
   const partitionRows = partitions.map((one) => [`${one.partition}`, ...figures(one)]);
   const nodeRows = nodes.filter(({ problem }) => problem === '').map((one) => [one.node, ...figures(one)]);
@@ -47,17 +51,15 @@ export function hotText({ seconds, reads, writes, keys, partitions, nodes, salts
   ].join('\n\n');
 }
 
-/** Adds the command `hot`. `done` is told its exit status. */
-export function addHotCommand(program: Command, done: (status: number) => void): void {
-  withCluster(
-    program.command('hot').description('show the keys, partitions and nodes that are asked for most'),
-  )
+/** Adds the command `hot`. */
+export function addHotCommand(program: Command): void {
+  withCluster(program.command('hot'))
+    .description('show the keys, partitions and nodes that are asked for most')
     .option('--limit <n>', 'how many keys and partitions to show', count(1, HOT_TOLD_MAX), HOT_TOLD_DEFAULT)
     .addHelpText('after', '\nRates are operations per second of about the last half minute.\n')
     .action(async (flags: HotFlags) => {
       const { limit, timeout } = flags;
       const figures = await withClient(flags, (client) => client.admin.hot({ limit, timeoutMs: timeout }));
       await print(flags.json ? hotJson(figures) : hotText(figures));
-      done(EXIT.OK);
     });
 }

@@ -3,9 +3,15 @@
  * themselves are the controller's and go on without us.
  */
 import type { Command } from 'commander';
-import { type ClusterOptions, withCluster } from '../shared/connection.ts';
-import { askMoves, moveAll, tell } from './moves.ts';
-import { EXIT, print, printJson } from '../shared/output.ts';
+import {
+  type ClusterOptions,
+  EXIT,
+  plural,
+  printResult,
+  type SetStatus,
+  withCluster,
+} from '../shared/index.ts';
+import { askMoves, moveAll } from './moves.ts';
 import { type ShownMoves, showMoves } from './shown-moves.ts';
 
 interface DrainFlags extends ClusterOptions {
@@ -28,17 +34,14 @@ export interface Drained {
 export async function drained(flags: ClusterOptions, node: string): Promise<Drained> {
   const shown = await moveAll(flags);
   const { moves, stuck } = await askMoves(flags, { order: 'MOVES_PREVIEW' });
-  const here = [
-    ...stuck.filter((voter) => voter.node === node),
-    ...moves.filter(({ from }) => from === node),
-  ];
-  return { shown, left: here.length };
+  const holders = [...stuck.map((voter) => voter.node), ...moves.map(({ from }) => from)];
+  return { shown, left: holders.filter((holder) => holder === node).length };
 }
 
 /** What became of a drain, for people. */
 export function drainedText(node: string, { shown, left }: Drained): string {
   if (left === 0) return `${node} has no replicas any more and can be stopped.`;
-  const stay = `${left} ${left === 1 ? 'replica stays' : 'replicas stay'} on ${node}`;
+  const stay = `${plural(left, 'replica stays', 'replicas stay')} on ${node}`;
   if (shown.state === 'aborted') return `${stay}: somebody has aborted the moves. Drain it again to go on.`;
   return `${stay}: no other node can take them. Add a node, or lower the replication factor.`;
 }
@@ -47,16 +50,16 @@ async function drain(node: string, flags: DrainFlags): Promise<number> {
   const membership = flags.undo ? 'NODE_MEMBER' : 'NODE_LEAVING';
   const reply = await askMoves(flags, { order: 'MOVES_MEMBERSHIP', node, membership });
   if (flags.undo) {
-    await tell(flags, showMoves(reply), `${node} is a member again.`);
+    await printResult(flags, showMoves(reply), `${node} is a member again.`);
     return EXIT.OK;
   }
   if (!flags.wait) {
     const begun = await askMoves(flags, { order: 'MOVES_RUN' });
-    await tell(flags, showMoves(begun), `${node} gives its replicas away.`);
+    await printResult(flags, showMoves(begun), `${node} gives its replicas away.`);
     return EXIT.OK;
   }
   const end = await drained(flags, node);
-  await tell(flags, end.shown, drainedText(node, end));
+  await printResult(flags, end.shown, drainedText(node, end));
   if (end.left === 0) return EXIT.OK;
   return end.shown.state === 'aborted' ? EXIT.FAILED : EXIT.UNDECIDED;
 }
@@ -73,12 +76,9 @@ Examples:
   ringkeep drain n4 --undo
 `;
 
-/** Adds the command `drain`. `done` is told its exit status. */
-export function addDrainCommand(program: Command, done: (status: number) => void): void {
-  const command = program
-    .command('drain')
-    .description('move all replicas off a node, so that it can be stopped');
-  withCluster(command)
+/** Adds the command `drain`. */
+export function addDrainCommand(program: Command, done: SetStatus): void {
+  withCluster(program.command('drain').description('move all replicas off a node, so that it can be stopped'))
     .argument('<node>', 'id of the node, as `ringkeep status` shows it')
     .option('--undo', 'let it be a member again', false)
     .option('--no-wait', 'do not wait until nothing is left on it')
@@ -94,16 +94,13 @@ Examples:
   ringkeep forget n4
 `;
 
-/** Adds the command `forget`. `done` is told its exit status. */
-export function addForgetCommand(program: Command, done: (status: number) => void): void {
-  const command = program.command('forget').description('remove a drained and stopped node from the cluster');
-  withCluster(command)
+/** Adds the command `forget`. */
+export function addForgetCommand(program: Command): void {
+  withCluster(program.command('forget').description('remove a drained and stopped node from the cluster'))
     .argument('<node>', 'id of the node, as `ringkeep status` shows it')
     .addHelpText('after', FORGET_HELP)
     .action(async (node: string, flags: ClusterOptions) => {
       await askMoves(flags, { order: 'MOVES_FORGET', node });
-      if (flags.json) await printJson({ forgotten: node });
-      else await print(`${node} is forgotten.`);
-      done(EXIT.OK);
+      await printResult(flags, { forgotten: node }, `${node} is forgotten.`);
     });
 }

@@ -8,8 +8,18 @@ import { RingkeepError } from '../../common/errors.ts';
 import { LOST_AFTER_S_MAX, MOVES_PER_NODE_MAX, REPLICATION_FACTOR_MAX } from '../../common/limits.ts';
 import { grpcConnector } from '../../wire/dial/index.ts';
 import { type MoveChange, type MovesCall, type MovesReply, makeHello } from '../../wire/protocol/index.ts';
-import { atCluster, type ClusterOptions, count, withCluster } from '../shared/connection.ts';
-import { EXIT, note, print, printJson, showLine } from '../shared/output.ts';
+import {
+  atCluster,
+  type ClusterOptions,
+  count,
+  EXIT,
+  given,
+  note,
+  printResult,
+  type SetStatus,
+  showLine,
+  withCluster,
+} from '../shared/index.ts';
 import {
   endText,
   movesLines,
@@ -27,12 +37,8 @@ const GONE_MS = 60_000;
 /** When no move has gone on for so long, it is said what they wait for. */
 const STILL_MS = 10_000;
 /** What a router says, or is silent with, that starts or stops. */
-const PASSING: ReadonlySet<string> = new Set([
-  'UNAVAILABLE',
-  'DEADLINE_EXCEEDED',
-  'NOT_READY',
-  'SHUTTING_DOWN',
-]);
+const TRANSIENT = new Set(['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'NOT_READY', 'SHUTTING_DOWN']);
+
 /** Asks the cluster. Rejects with RingkeepError, VERSION_MISMATCH if its router is from before moves. */
 export async function askMoves(flags: ClusterOptions, call: MovesCall): Promise<MovesReply> {
   try {
@@ -47,13 +53,13 @@ export async function askMoves(flags: ClusterOptions, call: MovesCall): Promise<
 }
 
 /** Asks again while the router is away or not ready, for a while. Rejects with RingkeepError. */
-async function insist(flags: ClusterOptions, call: MovesCall): Promise<MovesReply> {
+async function askWithRetries(flags: ClusterOptions, call: MovesCall): Promise<MovesReply> {
   const until = performance.now() + GONE_MS;
   for (;;) {
     try {
       return await askMoves(flags, call);
     } catch (error) {
-      const passes = error instanceof RingkeepError && PASSING.has(error.code);
+      const passes = error instanceof RingkeepError && TRANSIENT.has(error.code);
       if (!passes || performance.now() > until) throw error;
     }
     await delay(POLL_MS);
@@ -67,7 +73,7 @@ async function insist(flags: ClusterOptions, call: MovesCall): Promise<MovesRepl
 export async function moveAll(flags: ClusterOptions): Promise<ShownMoves> {
   let last: ShownMoves | null = null;
   for (;;) {
-    const reply = await insist(flags, { order: 'MOVES_RUN' });
+    const reply = await askWithRetries(flags, { order: 'MOVES_RUN' });
     if (reply.plan === '')
       return last === null ? showMoves(reply) : { ...last, stuck: reply.stuck, overfull: reply.overfull };
     last = await follow(flags, reply);
@@ -84,7 +90,7 @@ function noteWaiting(shown: ShownMoves, told: Set<string>): void {
 }
 
 /** Follows the moves until they have come to an end. Rejects with RingkeepError. */
-export async function follow(flags: ClusterOptions, first: MovesReply): Promise<ShownMoves> {
+async function follow(flags: ClusterOptions, first: MovesReply): Promise<ShownMoves> {
   let shown = showMoves(first);
   const hide = showLine(() => progressText(shown));
   const told = new Set<string>();
@@ -124,7 +130,7 @@ interface RebalanceFlags extends ClusterOptions {
   readonly rate?: number;
   readonly perNode?: number;
   readonly lostAfter?: number;
-  readonly automatic?: 'on' | 'off';
+  readonly automatic?: boolean;
   readonly replicationFactor?: number;
 }
 
@@ -136,19 +142,13 @@ function isChange(flags: RebalanceFlags): boolean {
 /** Changes the settings that are named; what is not, the router leaves as it is. */
 function configure(flags: RebalanceFlags): Promise<MovesReply> {
   const { rate, perNode, lostAfter, automatic, replicationFactor = 0 } = flags;
-  const settings: MoveChange = {
-    ...(rate === undefined ? {} : { bytesPerSecond: rate }),
-    ...(perNode === undefined ? {} : { perNode }),
-    ...(lostAfter === undefined ? {} : { lostAfterSeconds: lostAfter }),
-    ...(automatic === undefined ? {} : { automatic: automatic === 'on' }),
-  };
+  const settings: MoveChange = given({
+    bytesPerSecond: rate,
+    perNode,
+    lostAfterSeconds: lostAfter,
+    automatic,
+  });
   return askMoves(flags, { order: 'MOVES_CONFIGURE', settings, replicationFactor });
-}
-
-/** Prints how the moves stand, as JSON or in words. */
-export async function tell(flags: ClusterOptions, shown: ShownMoves, text: string): Promise<void> {
-  if (flags.json) await printJson(shown);
-  else await print(text);
 }
 
 const HELP = `
@@ -170,26 +170,25 @@ async function order(flags: RebalanceFlags): Promise<number> {
   const reply = await askMoves(flags, { order: flags.abort ? 'MOVES_ABORT' : 'MOVES_RUN' });
   const shown = flags.wait ? await follow(flags, reply) : showMoves(reply);
   const end = endText(shown, flags.abort ? 'No moves are under way.' : 'Nothing is to be moved.');
-  await tell(flags, shown, flags.wait ? end : progressText(shown) || end);
+  await printResult(flags, shown, flags.wait ? end : progressText(shown) || end);
   return shown.state === 'aborted' && !flags.abort ? EXIT.FAILED : EXIT.OK;
 }
 
 async function rebalance(flags: RebalanceFlags): Promise<number> {
-  if (isChange(flags)) {
-    const shown = showMoves(await configure(flags));
-    await tell(flags, shown, settingsText(shown));
-  } else if (flags.show) {
-    const shown = showMoves(await askMoves(flags, { order: 'MOVES_TELL' }));
-    await tell(flags, shown, [settingsText(shown), ...movesLines(shown)].join('\n'));
-  } else if (flags.plan) {
-    const shown = showMoves(await askMoves(flags, { order: 'MOVES_PREVIEW' }));
-    await tell(flags, shown, planText(shown));
-  } else return order(flags);
-  return EXIT.OK;
+  const tell = async (reply: Promise<MovesReply>, text: (shown: ShownMoves) => string) => {
+    const shown = showMoves(await reply);
+    await printResult(flags, shown, text(shown));
+    return EXIT.OK;
+  };
+  const overview = (shown: ShownMoves) => [settingsText(shown), ...movesLines(shown)].join('\n');
+  if (isChange(flags)) return tell(configure(flags), settingsText);
+  if (flags.show) return tell(askMoves(flags, { order: 'MOVES_TELL' }), overview);
+  if (flags.plan) return tell(askMoves(flags, { order: 'MOVES_PREVIEW' }), planText);
+  return order(flags);
 }
 
-/** Adds the command `rebalance`. `done` is told its exit status. */
-export function addRebalanceCommand(program: Command, done: (status: number) => void): void {
+/** Adds the command `rebalance`. */
+export function addRebalanceCommand(program: Command, done: SetStatus): void {
   const command = program.command('rebalance').description('move replicas to where they belong');
   withCluster(command)
     .option('--plan', 'show what would be moved, with bytes and an estimate, and move nothing', false)
@@ -213,7 +212,7 @@ export function addRebalanceCommand(program: Command, done: (status: number) => 
     });
 }
 
-function onOrOff(text: string): 'on' | 'off' {
+function onOrOff(text: string): boolean {
   if (text !== 'on' && text !== 'off') throw new InvalidArgumentError('It must be on or off.');
-  return text;
+  return text === 'on';
 }

@@ -2,17 +2,12 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { RingkeepClient, SaltedKey } from '../../client/index.ts';
 import { SALT_COPIES_MAX } from '../../common/limits.ts';
-import { type ClusterOptions, count, withClient, withCluster, withKeyspace } from '../shared/connection.ts';
-import { EXIT, print, printJson } from '../shared/output.ts';
+import { count, type KeyspaceFlags, plural, printResult, withClient, withKeyspace } from '../shared/index.ts';
 
 /** Copies that a key gets unless the command line says otherwise. */
 const COPIES_DEFAULT = 2;
 
-interface UnsaltFlags extends ClusterOptions {
-  readonly keyspace: string;
-}
-
-interface SaltFlags extends UnsaltFlags {
+interface SaltFlags extends KeyspaceFlags {
   readonly copies: number;
   readonly counter?: boolean;
   readonly delta?: string;
@@ -22,10 +17,6 @@ interface SaltFlags extends UnsaltFlags {
 function deltaText(text: string): string {
   if (/^-?[1-9]\d{0,18}$/.test(text)) return text;
   throw new InvalidArgumentError('It is an integer, and not 0.');
-}
-
-function counted(count: number, one: string, many: string): string {
-  return `${count} ${count === 1 ? one : many}`;
 }
 
 /** Returns what is said of a key that was given copies, or of a counter that was given parts; `asked` is how many of them were. */
@@ -38,8 +29,8 @@ export function saltedText(
   const where = copies
     .map(({ node, partition: at }) => `${node ?? 'the leader'} (partition ${at})`)
     .join(', ');
-  const told = counted(copies.length, one, many);
-  const nodes = counted(copies.length, 'other node', 'other nodes');
+  const told = plural(copies.length, one, many);
+  const nodes = plural(copies.length, 'other node');
   const verb = copies.length === 1 ? 'is' : 'are';
   const fewer =
     copies.length < asked ? `\n${told}, not ${asked}: there ${verb} only ${nodes} that can hold one` : '';
@@ -51,19 +42,19 @@ function salt({ admin }: RingkeepClient, key: string, flags: SaltFlags): Promise
   const { copies, counter = false, delta, mixed = false } = flags;
   const options = { ...keyspaceOf(flags), copies };
   if (!counter) return admin.salt(key, options);
-  if (mixed) return admin.saltCounter(key, { ...options, delta: 'mixed' });
-  return admin.saltCounter(key, { ...options, delta: BigInt(delta ?? '1') });
+  return admin.saltCounter(key, { ...options, delta: mixed ? 'mixed' : BigInt(delta ?? '1') });
 }
 
-const keyspaceOf = ({ keyspace }: UnsaltFlags): { keyspace?: string } =>
-  keyspace === '' ? {} : { keyspace };
+const keyspaceOf = ({ keyspace }: KeyspaceFlags) => (keyspace === '' ? {} : { keyspace });
 
-/** Adds the commands `salt` and `unsalt`. `done` is told the exit status. */
-export function addSaltCommands(program: Command, done: (status: number) => void): void {
-  const saltCommand = program
-    .command('salt')
-    .description('spread the reads of a hot key over copies on other nodes');
-  withKeyspace(withCluster(saltCommand))
+/** Adds the commands `salt` and `unsalt`. */
+export function addSaltCommands(program: Command): void {
+  const mixed = new Option(
+    '--mixed',
+    'allow increments of any size; reads of the sum are then not linearizable',
+  );
+  withKeyspace(program.command('salt'))
+    .description('spread the reads of a hot key over copies on other nodes')
     .argument('<key>')
     .option(
       '--copies <n>',
@@ -72,37 +63,26 @@ export function addSaltCommands(program: Command, done: (status: number) => void
       COPIES_DEFAULT,
     )
     .option('--counter', 'spread the increments of a counter over parts instead; reads sum them')
-    .addOption(new Option('--delta <n>', 'what every increment of it adds (default: 1)').argParser(deltaText))
-    .addOption(
-      new Option(
-        '--mixed',
-        'allow increments of any size; reads of the sum are then not linearizable',
-      ).conflicts('delta'),
-    )
+    .option('--delta <n>', 'what every increment of it adds (default: 1)', deltaText)
+    .addOption(mixed.conflicts('delta'))
     .addHelpText(
       'after',
       '\nReads stay linearizable. A write of the key waits until its copies are gone; they come back when it is quiet.\n\nExample:\n  ringkeep salt front-page --copies 2\n  ringkeep salt visits --counter --delta 1\n',
     )
-    .action(async (key: string, flags: SaltFlags) => {
+    .action(async (key: string, flags: SaltFlags, command: Command) => {
       const { copies: asked, counter = false } = flags;
       if (!counter && (flags.delta !== undefined || flags.mixed === true))
-        saltCommand.error('error: --delta and --mixed are for counters: add --counter');
+        command.error('error: --delta and --mixed are for counters: add --counter');
       const salted = await withClient(flags, (client) => salt(client, key, flags));
       const names = counter ? (['part', 'parts'] as const) : undefined;
-      if (flags.json) await printJson({ key, asked, ...salted });
-      else await print(saltedText(key, salted, asked, names));
-      done(EXIT.OK);
+      await printResult(flags, { key, asked, ...salted }, saltedText(key, salted, asked, names));
     });
-  const unsaltCommand = program
-    .command('unsalt')
-    .description('undo `salt`: serve a key from its own partition only');
-  withKeyspace(withCluster(unsaltCommand))
+  withKeyspace(program.command('unsalt').description('undo `salt`: serve a key from its own partition only'))
     .argument('<key>')
     .addHelpText('after', '\nExample:\n  ringkeep unsalt front-page\n')
-    .action(async (key: string, flags: UnsaltFlags) => {
+    .action(async (key: string, flags: KeyspaceFlags) => {
       const salted = await withClient(flags, (client) => client.admin.unsalt(key, keyspaceOf(flags)));
-      if (flags.json) await printJson({ key, ...salted });
-      else await print(`unsalted ${key} (partition ${salted.partition}): it is one like any other`);
-      done(EXIT.OK);
+      const text = `unsalted ${key} (partition ${salted.partition}): it is one like any other`;
+      await printResult(flags, { key, ...salted }, text);
     });
 }

@@ -19,8 +19,22 @@ import {
   type ScrubState,
   withRepair,
 } from '../../wire/protocol/index.ts';
-import { atCluster, clusterStatus, count, REACH_MS, withJson, withUrl } from '../shared/connection.ts';
-import { answerByStatus, EXIT, print, printJson, showError, showLine } from '../shared/output.ts';
+import {
+  answerByStatus,
+  atCluster,
+  type ClusterOptions,
+  clusterStatus,
+  count,
+  EXIT,
+  plural,
+  printResult,
+  REACH_MS,
+  type SetStatus,
+  showError,
+  showLine,
+  withJson,
+  withUrl,
+} from '../shared/index.ts';
 
 const POLL_MS = 250;
 /** A router that is away for longer than this ends the command, with what is known by then. */
@@ -36,16 +50,7 @@ interface ScrubFlags {
 }
 
 /** The states as the command shows them. */
-export type ShownState =
-  | 'agreed'
-  | 'damaged'
-  | 'differs'
-  | 'no_quorum'
-  | 'undecided'
-  | 'unavailable'
-  | 'running';
-
-const SHOWN: Readonly<Record<ScrubState, ShownState>> = {
+const SHOWN = {
   SCRUB_AGREED: 'agreed',
   SCRUB_DAMAGED: 'damaged',
   SCRUB_DIFFERS: 'differs',
@@ -53,7 +58,9 @@ const SHOWN: Readonly<Record<ScrubState, ShownState>> = {
   SCRUB_UNDECIDED: 'undecided',
   SCRUB_UNAVAILABLE: 'unavailable',
   SCRUB_RUNNING: 'running',
-};
+} as const satisfies Record<ScrubState, string>;
+
+type ShownState = (typeof SHOWN)[ScrubState];
 
 /** What has been found is in no case fine: also where it has been repaired since. */
 const BAD: readonly ShownState[] = ['damaged', 'differs', 'no_quorum'];
@@ -135,37 +142,31 @@ export function scrubText(shown: ShownScrubs): string {
   const states = Object.entries(counts).filter(([state, n]) => n > 0 || state === 'agreed');
   const told = states.map(([state, n]) => `${n} ${state.replace('_', ' ')}`).join(', ');
   const replaced = bad > 0 ? `; ${repaired} of ${bad} bad replicas replaced` : '';
-  const of = `${partitions.length} partition${partitions.length === 1 ? '' : 's'}`;
   const size = `${rows.toLocaleString('en')} rows, ${formatBytes(bytes)}`;
-  return [...lines, `${of}: ${told}; ${size} compared${replaced}`].join('\n');
+  lines.push(`${plural(partitions.length, 'partition')}: ${told}; ${size} compared${replaced}`);
+  return lines.join('\n');
 }
 
 /** A scrub of the cluster as this command has heard of it. */
-class Following {
-  readonly #flags: ScrubFlags;
+class ScrubProgress {
+  readonly #options: ClusterOptions;
   readonly #found = new Map<number, PartitionScrub>();
   #at: { readonly address: string; readonly run: number } | null = null;
 
-  constructor(flags: ScrubFlags) {
-    this.#flags = flags;
+  constructor(options: ClusterOptions) {
+    this.#options = options;
   }
 
   get scrubs(): PartitionScrub[] {
     return [...this.#found.values()];
   }
 
-  get over(): boolean {
-    return this.scrubs.every((scrub) => isOver(scrub, this.#flags.waitRepaired));
-  }
-
   async begin(partitions: readonly number[]): Promise<void> {
-    this.#take(
-      await atCluster(this.#options, async (address, timeoutMs) => {
-        const reply = await call(address, { run: 0, partitions }, timeoutMs);
-        this.#at = { address, run: reply.run };
-        return reply;
-      }),
-    );
+    await atCluster(this.#options, async (address, timeoutMs) => {
+      const reply = await call(address, { run: 0, partitions }, timeoutMs);
+      this.#at = { address, run: reply.run };
+      this.#take(reply);
+    });
   }
 
   /** Asks how it stands; begins again what was not decided where nobody knows of it any more. */
@@ -198,10 +199,6 @@ class Following {
   #take(reply: ScrubReply): void {
     for (const scrub of reply.partitions) this.#found.set(scrub.partition, scrub);
   }
-
-  get #options() {
-    return { url: this.#flags.url, json: this.#flags.json, timeout: REACH_MS };
-  }
 }
 
 function call(address: string, order: ScrubOrder, timeoutMs: number): Promise<ScrubReply> {
@@ -216,15 +213,16 @@ function progressText({ counts, bytes, bad, repaired, partitions }: ShownScrubs)
 
 async function runScrub(flags: ScrubFlags): Promise<ShownScrubs> {
   const until = performance.now() + (flags.timeout ?? Number.POSITIVE_INFINITY);
-  const following = new Following(flags);
-  await following.begin(flags.partition);
-  const hide = showLine(() => progressText(showScrubs(following.scrubs)));
+  const progress = new ScrubProgress({ ...flags, timeout: REACH_MS });
+  await progress.begin(flags.partition);
+  const hide = showLine(() => progressText(showScrubs(progress.scrubs)));
   try {
     let heardAt = performance.now();
-    while (!following.over && performance.now() < until) {
+    const isOpen = (scrub: PartitionScrub) => !isOver(scrub, flags.waitRepaired);
+    while (progress.scrubs.some(isOpen) && performance.now() < until) {
       await delay(Math.min(POLL_MS, Math.max(0, until - performance.now())));
       try {
-        await following.poll();
+        await progress.poll();
         heardAt = performance.now();
       } catch (error) {
         if (!(error instanceof RingkeepError)) throw error;
@@ -238,7 +236,7 @@ async function runScrub(flags: ScrubFlags): Promise<ShownScrubs> {
   } finally {
     hide();
   }
-  return showScrubs(following.scrubs);
+  return showScrubs(progress.scrubs);
 }
 
 const HELP = `
@@ -254,26 +252,26 @@ Examples:
   ringkeep scrub --partition 3 --json
 `;
 
-/** Adds the command `scrub`. `done` is told its exit status. */
-export function addScrubCommand(program: Command, done: (status: number) => void): void {
-  const command = program.command('scrub').description('compare all replicas now, and repair what is bad');
-  withJson(withUrl(command))
+/** Adds the command `scrub`. */
+export function addScrubCommand(program: Command, done: SetStatus): void {
+  withJson(withUrl(program.command('scrub')))
+    .description('compare all replicas now, and repair what is bad')
     .option('--partition <n>', 'this partition only; repeatable', collectPartition, [])
-    .option('--timeout <ms>', 'wait no longer than this (default: as long as it takes)', timeoutMs)
+    .option(
+      '--timeout <ms>',
+      'wait no longer than this (default: as long as it takes)',
+      count(1, TIMEOUT_MS_MAX),
+    )
     .option('--no-wait-repaired', 'do not wait until bad replicas have been replaced')
     .addHelpText('after', HELP)
     .hook('preAction', answerByStatus)
     .action(async (flags: ScrubFlags) => {
       const shown = await runScrub(flags);
-      if (flags.json) await printJson(shown);
-      else await print(scrubText(shown));
+      await printResult(flags, shown, scrubText(shown));
       done(scrubStatus(shown));
     });
 }
 
-const timeoutMs = count(1, TIMEOUT_MS_MAX);
-const partitionNumber = count(0, 2 ** 32 - 1);
-
 function collectPartition(text: string, earlier: readonly number[]): readonly number[] {
-  return [...earlier, partitionNumber(text)];
+  return [...earlier, count(0, 2 ** 32 - 1)(text)];
 }

@@ -2,10 +2,11 @@
 import type { DamageReport, Finding, KeyPlace, LostRange } from '../../common/damage.ts';
 import { keyJson } from '../../common/text.ts';
 import type { StatusReply } from '../../wire/protocol/index.ts';
+import { figuresIn } from '../shared/index.ts';
 
 /** Returns the report in a node's own status; null in one of an older node. */
-export function damageIn({ json }: StatusReply): DamageReport | null {
-  return json === '' ? null : ((JSON.parse(json) as { readonly damage?: DamageReport }).damage ?? null);
+export function damageIn(status: StatusReply): DamageReport | null {
+  return figuresIn<{ damage: DamageReport }>(status).damage ?? null;
 }
 
 /** A bound that ends with a zero byte is the first one behind the key without it. */

@@ -5,6 +5,7 @@
 import { formatBytes } from '../../common/report/format.ts';
 import { MOVE_SETTINGS, type MoveSettings } from '../../common/topology.ts';
 import type { Move, MovesReply, OverfullNode, StuckVoter } from '../../wire/protocol/index.ts';
+import { plural } from '../shared/index.ts';
 
 /** Besides its bytes a move takes about so long: rounds between controller and replicas, s. */
 const MOVE_SECONDS = 1;
@@ -101,28 +102,26 @@ export function openMoveText(move: Move): string {
   return `By the plan, ${stepText(move)}: ${how}`;
 }
 
-/** Voters with nowhere to go, by node. */
-function stuckLines(stuck: readonly StuckVoter[]): string[] {
-  const byNode = new Map<string, number>();
-  for (const { node } of stuck) byNode.set(node, (byNode.get(node) ?? 0) + 1);
-  return [...byNode].map(
-    ([node, voters]) =>
-      `${voters} ${voters === 1 ? 'replica' : 'replicas'} on ${node} should move, and no other node can take them`,
-  );
+/** Returns each name with how often it occurs. */
+function tally(names: readonly string[]): [string, number][] {
+  const times = new Map<string, number>();
+  for (const name of names) times.set(name, (times.get(name) ?? 0) + 1);
+  return [...times];
 }
 
-/** Nodes above their bound. */
-function overfullLines({ overfull, state }: ShownMoves): string[] {
+/** What does not suit, and stays so: voters with nowhere to go, and nodes above their bound. */
+function exceptionLines({ stuck, overfull, state }: ShownMoves): string[] {
   const verb = state === 'preview' ? 'will have' : 'has';
-  return overfull.map(
-    ({ node, voters, bound }) =>
-      `${node} ${verb} ${voters} replicas, more than the ${bound} of its share: no other node has a zone that they need`,
-  );
-}
-
-/** What does not suit, and stays so. */
-function exceptionLines(shown: ShownMoves): string[] {
-  return [...stuckLines(shown.stuck), ...overfullLines(shown)];
+  return [
+    ...tally(stuck.map(({ node }) => node)).map(
+      ([node, voters]) =>
+        `${plural(voters, 'replica')} on ${node} should move, and no other node can take them`,
+    ),
+    ...overfull.map(
+      ({ node, voters, bound }) =>
+        `${node} ${verb} ${voters} replicas, more than the ${bound} of its share: no other node has a zone that they need`,
+    ),
+  ];
 }
 
 function duration(seconds: number): string {
@@ -134,17 +133,16 @@ function duration(seconds: number): string {
 const UNKNOWN_SIZE = 'less than 16 MiB on each node, or not known yet';
 
 function counts({ total, bytes, moves }: ShownMoves): string {
-  const text = `${total} ${total === 1 ? 'move' : 'moves'}`;
+  const text = plural(total, 'move');
   if (!moves.some(({ to }) => to !== '')) return text;
   return `${text}, ${bytes === 0 ? UNKNOWN_SIZE : formatBytes(bytes)}`;
 }
 
 /** Returns what waits, in a line by reason. */
 export function waitingLines({ moves }: Pick<ShownMoves, 'moves'>): Map<string, string> {
-  const reasons = new Map<string, number>();
-  for (const { state, reason } of moves)
-    if (state === 'waiting' && reason !== '') reasons.set(reason, (reasons.get(reason) ?? 0) + 1);
-  return new Map([...reasons].map(([reason, times]) => [reason, `${times} waiting: ${reason}`]));
+  const waiting = moves.filter(({ state, reason }) => state === 'waiting' && reason !== '');
+  const reasons = tally(waiting.map(({ reason }) => reason));
+  return new Map(reasons.map(([reason, times]) => [reason, `${times} waiting: ${reason}`]));
 }
 
 /** Returns how the moves stand, in one line; empty: there is nothing to tell. */
@@ -161,8 +159,7 @@ export function progressText(shown: ShownMoves): string {
 /** Returns the lines that `status` has of moves. */
 export function movesLines(shown: ShownMoves): string[] {
   const progress = progressText(shown);
-  const waiting = progress === '' ? [] : waitingLines(shown).values();
-  return [...(progress === '' ? [] : [progress]), ...waiting, ...exceptionLines(shown)];
+  return [...(progress === '' ? [] : [progress, ...waitingLines(shown).values()]), ...exceptionLines(shown)];
 }
 
 /** Returns what `rebalance --plan` tells. */

@@ -4,8 +4,7 @@ import { RingkeepError } from '../../common/errors.ts';
 import { keyJson, textOf } from '../../common/text.ts';
 import { grpcConnector } from '../../wire/dial/index.ts';
 import { hotFigures, makeHello } from '../../wire/protocol/index.ts';
-import { atCluster, type ClusterOptions } from '../shared/connection.ts';
-import { table } from '../shared/output.ts';
+import { atCluster, type ClusterOptions, table } from '../shared/index.ts';
 
 /** A salted key in the output of `status --json`; one that is not UTF-8 as its bytes in base64. */
 export type ShownSalt = Omit<SaltedKeyFigures, 'key'> & {

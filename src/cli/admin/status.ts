@@ -6,14 +6,23 @@
 import type { Command } from 'commander';
 import { RingkeepError } from '../../common/errors.ts';
 import { formatBytes } from '../../common/report/format.ts';
-import type { NodeRecord, PartitionRecord, Topology } from '../../common/topology.ts';
+import type { NodeRecord, PartitionRecord } from '../../common/topology.ts';
 import { SLOW_BATCH_MS, type StorageFigures } from '../../node/storage-figures.ts';
 import type { RouterFigures } from '../../router/index.ts';
-import type { ReplicaReport, StatusReply } from '../../wire/protocol/index.ts';
+import type { StatusReply } from '../../wire/protocol/index.ts';
+import {
+  type ClusterOptions,
+  clusterStatus,
+  count,
+  figuresIn,
+  print,
+  printJson,
+  statusAt,
+  table,
+  withCluster,
+} from '../shared/index.ts';
 import { type ShownAcks, showAcks } from './ack.ts';
-import { type ClusterOptions, clusterStatus, count, statusAt, withCluster } from '../shared/connection.ts';
 import { askMoves } from './moves.ts';
-import { EXIT, print, printJson, table } from '../shared/output.ts';
 import { damageIn, damageLines } from './shown-damage.ts';
 import { movesLines, openMoveText, type ShownMoves, showMoves } from './shown-moves.ts';
 import { askSalts, saltsTable, showSalts } from './shown-salts.ts';
@@ -35,13 +44,8 @@ interface StatusFlags extends ClusterOptions {
 }
 
 /** A node in the output of `status --json`. */
-export interface ShownNode {
-  readonly id: string;
-  readonly address: string;
-  readonly clientAddress: string;
-  readonly zone: string;
-  readonly pid: number;
-  readonly boot: number;
+export interface ShownNode
+  extends Pick<NodeRecord, 'id' | 'address' | 'clientAddress' | 'zone' | 'pid' | 'boot'> {
   /** The highest protocol version that it speaks; null if it is not attached, or the router does not say. */
   readonly protocol: number | null;
   readonly alive: boolean;
@@ -76,6 +80,7 @@ export interface ShownPartition {
   readonly reason: string;
 }
 
+/** The output of `status --json`, without damage, moves and salts. */
 export interface ShownStatus {
   readonly clusterId: string;
   readonly replicationFactor: number;
@@ -96,8 +101,7 @@ export type StorageByNode = ReadonlyMap<string, StorageFigures>;
 
 /** Returns the figures of the storage in a node's own status; null in one of a router, or of an older node. */
 export function storageIn(status: StatusReply): StorageFigures | null {
-  if (status.json === '') return null;
-  return (JSON.parse(status.json) as { readonly storage?: StorageFigures }).storage ?? null;
+  return figuresIn<{ storage: StorageFigures }>(status).storage ?? null;
 }
 
 /** Asks every node that is alive for its status, and `takes` something of it; one that does not answer in time is left out. Never rejects. */
@@ -124,60 +128,39 @@ export function askStorage(nodes: Parameters<typeof askNodes>[0], timeoutMs: num
   return askNodes(nodes, Math.min(timeoutMs, NODE_MS), storageIn);
 }
 
-function showNode(
-  node: NodeRecord,
-  status: StatusReply,
-  records: readonly PartitionRecord[],
-  storage: StorageByNode,
-  protocol: number | null,
-): ShownNode {
-  const figures = status.nodes.find(({ id }) => id === node.id);
-  const { id, address, clientAddress, zone, pid, boot, alive, reason } = node;
-  return {
-    ...{ id, address, clientAddress, zone, pid, boot, protocol, alive, reason },
-    leaving: node.membership === 'NODE_LEAVING',
-    diskBytes: figures?.diskBytes ?? 0,
-    diskFull: figures?.diskFull ?? false,
-    draining: figures?.draining ?? false,
-    leads: records.filter(({ leader }) => leader?.node === id).length,
-    votes: records.filter(({ voters }) => voters.some((voter) => voter.node === id)).length,
-    storage: storage.get(id) ?? null,
-  };
+function showNodes(status: StatusReply, storage: StorageByNode): ShownNode[] {
+  const { nodes = [], records = [] } = status.topology ?? {};
+  const { protocols } = figuresIn<RouterFigures>(status);
+  // A node that is asked may still remember who was forgotten.
+  const members = nodes.filter(({ membership }) => membership !== 'NODE_GONE');
+  return members.map(({ id, address, clientAddress, zone, pid, boot, alive, reason, membership }) => {
+    const figures = status.nodes.find((node) => node.id === id);
+    const protocol = protocols?.find(({ node }) => node === id)?.protocol ?? null;
+    return {
+      ...{ id, address, clientAddress, zone, pid, boot, protocol, alive, reason },
+      leaving: membership === 'NODE_LEAVING',
+      diskBytes: figures?.diskBytes ?? 0,
+      diskFull: figures?.diskFull ?? false,
+      draining: figures?.draining ?? false,
+      leads: records.filter(({ leader }) => leader?.node === id).length,
+      votes: records.filter(({ voters }) => voters.some((voter) => voter.node === id)).length,
+      storage: storage.get(id) ?? null,
+    };
+  });
 }
 
-/** What a router says of partitions that are not served, of what its controller waits for, and of wrong addresses. */
-export interface Obstacles {
-  readonly waitingFor: string;
-  /** By partition. */
-  readonly reasons: ReadonlyMap<number, string>;
-  readonly addressTroubles: RouterFigures['addressTroubles'];
+/** Returns why partitions are not served, as a router says; nothing of a status that is not a router's. */
+export function unavailableIn(status: StatusReply): ReadonlyMap<number, string> {
+  const { unavailable = [] } = figuresIn<RouterFigures>(status);
+  return new Map(unavailable.map(({ partition, reason }) => [partition, reason]));
 }
 
-/** Returns what stands in the figures of a status; nothing of one that is not a router's. */
-export function obstaclesIn(status: StatusReply): Obstacles {
-  const reasons = new Map<number, string>();
-  if (status.json === '') return { waitingFor: '', reasons, addressTroubles: [] };
-  const figures = JSON.parse(status.json) as Partial<RouterFigures>;
-  for (const { partition, reason } of figures.unavailable ?? []) reasons.set(partition, reason);
-  const { waitingFor = '', addressTroubles = [] } = figures;
-  return { waitingFor, reasons, addressTroubles };
-}
-
-/** What a router says of the protocol versions that it and its nodes speak; nothing in a status of another process. */
-function protocolsIn(status: StatusReply): { own: number | null; nodes: ReadonlyMap<string, number> } {
-  if (status.json === '') return { own: null, nodes: new Map() };
-  const { protocol = null, protocols = [] } = JSON.parse(status.json) as Partial<RouterFigures>;
-  return { own: protocol, nodes: new Map(protocols.map((each) => [each.node, each.protocol])) };
-}
-
-function showPartition(
-  record: PartitionRecord,
-  reports: ReadonlyMap<string, ReplicaReport>,
-  reasons: ReadonlyMap<number, string>,
-): ShownPartition {
-  const { partition, epoch, leader, established, voters, previousVoters, learners } = record;
+function showPartitions(status: StatusReply): ShownPartition[] {
+  const reasons = unavailableIn(status);
+  const reports = new Map(status.replicas.map((report) => [`${report.partition}/${report.replica}`, report]));
   const nodes = (replicas: PartitionRecord['voters']) => replicas.map(({ node }) => node);
-  return {
+  const records = status.topology?.records ?? [];
+  return records.map(({ partition, epoch, leader, established, voters, previousVoters, learners }) => ({
     partition,
     epoch,
     leader: leader?.node ?? null,
@@ -187,52 +170,31 @@ function showPartition(
     learners: nodes(learners),
     commitIndex: leader === null ? 0 : (reports.get(`${partition}/${leader.replica}`)?.commitIndex ?? 0),
     reason: reasons.get(partition) ?? '',
-  };
+  }));
 }
-
-const NO_TOPOLOGY: Topology = {
-  clusterId: '',
-  revision: 0,
-  partitions: 0,
-  replicationFactor: 0,
-  full: true,
-  nodes: [],
-  records: [],
-};
 
 /** Returns what is shown of a status, and of what nodes say of their storage. */
 export function showStatus(status: StatusReply, storage: StorageByNode = new Map()): ShownStatus {
-  const { clusterId, replicationFactor, records } = status.topology ?? NO_TOPOLOGY;
-  // A node that is asked may still remember who was forgotten.
-  const nodes = (status.topology ?? NO_TOPOLOGY).nodes.filter(({ membership }) => membership !== 'NODE_GONE');
-  const { waitingFor, reasons, addressTroubles } = obstaclesIn(status);
-  const protocols = protocolsIn(status);
-  const reports = new Map(status.replicas.map((report) => [`${report.partition}/${report.replica}`, report]));
+  const { clusterId = '', replicationFactor = 0, acks } = status.topology ?? {};
+  const { protocol = null, waitingFor = '', addressTroubles = [] } = figuresIn<RouterFigures>(status);
   return {
     clusterId,
     replicationFactor,
-    protocol: protocols.own,
+    protocol,
     waitingFor,
-    acks: showAcks(status.topology?.acks),
-    nodes: nodes
-      .map((node) => showNode(node, status, records, storage, protocols.nodes.get(node.id) ?? null))
-      .sort((a, b) => a.id.localeCompare(b.id, 'en', { numeric: true })),
-    partitions: records
-      .map((record) => showPartition(record, reports, reasons))
-      .sort((a, b) => a.partition - b.partition),
+    acks: showAcks(acks),
+    nodes: showNodes(status, storage).sort((a, b) => a.id.localeCompare(b.id, 'en', { numeric: true })),
+    partitions: showPartitions(status).sort((a, b) => a.partition - b.partition),
     addressTroubles,
   };
 }
 
 function nodeState(node: ShownNode): string {
   if (!node.alive) return node.reason === '' ? 'down' : `down: ${node.reason}`;
-  const leaving = node.leaving ? [node.votes === 0 ? 'drained' : 'leaving'] : [];
-  const states = [
-    ...leaving,
-    ...(node.draining ? ['draining'] : []),
-    ...(node.diskFull ? ['disk full'] : []),
-  ];
-  return states.length === 0 ? 'up' : states.join(', ');
+  const states = node.leaving ? [node.votes === 0 ? 'drained' : 'leaving'] : [];
+  if (node.draining) states.push('draining');
+  if (node.diskFull) states.push('disk full');
+  return states.join(', ') || 'up';
 }
 
 /** Returns write and space amplification, files in level 0, and slow batches with their time, as cells. */
@@ -258,7 +220,7 @@ function nodeTable(nodes: readonly ShownNode[]): string {
 function partitionTable(partitions: readonly ShownPartition[]): string {
   const rows = partitions.map(({ partition, epoch, leader, voters, commitIndex, established, reason }) => [
     ...[`${partition}`, `${epoch}`, leader ?? '-', voters.join(' '), `${commitIndex}`],
-    established && reason === '' ? 'ok' : reason === '' ? 'no leader yet' : reason,
+    reason || (established ? 'ok' : 'no leader yet'),
   ]);
   return table([['PARTITION', 'EPOCH', 'LEADER', 'VOTERS', 'COMMIT', 'STATE'], ...rows]);
 }
@@ -284,11 +246,9 @@ function text(status: ShownStatus, withPartitions: boolean): string {
   const ready = partitions.filter(({ established }) => established).length;
   const summary = `Cluster ${clusterId}: ${ready} of ${partitions.length} partitions take writes, each on ${replicationFactor} nodes.${waits}`;
   const shown = withPartitions ? partitions : partitions.filter(({ established }) => !established);
-  const parts = [
-    `${summary}\n${protocolText(status)}`,
-    ...(troubles.length === 0 ? [] : [troubles.join('\n')]),
-    nodeTable(nodes),
-  ];
+  const parts = [`${summary}\n${protocolText(status)}`];
+  if (troubles.length > 0) parts.push(troubles.join('\n'));
+  parts.push(nodeTable(nodes));
   if (shown.length > 0) parts.push(partitionTable(shown));
   return parts.join('\n\n');
 }
@@ -305,13 +265,10 @@ async function tellStatus(flags: StatusFlags): Promise<void> {
   const damage = nodes.flatMap((node) => damageLines(node.id, node.damage, DAMAGE_LINES_MAX));
   const [moves, salts] = await Promise.all([movesOf(flags), askSalts(flags)]);
   if (flags.json) return printJson({ ...status, nodes, moves, salts: showSalts(salts) });
-  const salted = salts.length === 0 ? [] : ['', saltsTable(salts)];
-  const lines = [
-    text(status, flags.partitions),
-    ...(damage.length === 0 ? [] : ['', ...damage]),
-    ...salted,
-    ...(moves === null ? [] : movesLines(moves)),
-  ];
+  const lines = [text(status, flags.partitions)];
+  if (damage.length > 0) lines.push('', ...damage);
+  if (salts.length > 0) lines.push('', saltsTable(salts));
+  if (moves !== null) lines.push(...movesLines(moves));
   return print(lines.join('\n'));
 }
 
@@ -337,8 +294,8 @@ async function explain(flags: StatusFlags, partition: number): Promise<void> {
   return print(open.length === 0 ? text : [text, '', ...open.map(openMoveText)].join('\n'));
 }
 
-/** Adds the command `status`. `done` is told its exit status. */
-export function addStatusCommand(program: Command, done: (status: number) => void): void {
+/** Adds the command `status`. */
+export function addStatusCommand(program: Command): void {
   withCluster(program.command('status').description('show nodes and partitions'))
     .option('--partitions', 'list every partition, not only those without a leader', false)
     .option(
@@ -353,6 +310,5 @@ export function addStatusCommand(program: Command, done: (status: number) => voi
     .action(async (flags: StatusFlags) => {
       if (flags.explain === undefined) await tellStatus(flags);
       else await explain(flags, flags.explain);
-      done(EXIT.OK);
     });
 }

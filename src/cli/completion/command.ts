@@ -1,6 +1,6 @@
 /** The command `completion`: prints a shell's script for all commands of the program. It installs nothing. */
 import { Argument, type Command } from 'commander';
-import { EXIT, print } from '../shared/output.ts';
+import { print } from '../shared/index.ts';
 import { outlineOf } from './outline.ts';
 import { SCRIPTS } from './scripts.ts';
 
@@ -13,8 +13,8 @@ Examples:
 Write the file again after an upgrade.
 `;
 
-/** Adds the command `completion`. `done` is told the exit status. */
-export function addCompletionCommand(program: Command, done: (status: number) => void): void {
+/** Adds the command `completion`. */
+export function addCompletionCommand(program: Command): void {
   program
     .command('completion')
     .description('print a script that lets a shell complete commands and options')
@@ -22,6 +22,5 @@ export function addCompletionCommand(program: Command, done: (status: number) =>
     .addHelpText('after', HELP)
     .action(async (shell: keyof typeof SCRIPTS) => {
       await print(SCRIPTS[shell](outlineOf(program)));
-      done(EXIT.OK);
     });
 }

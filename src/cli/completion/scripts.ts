@@ -1,5 +1,5 @@
 /** The completion scripts of bash (3.2 and newer), zsh and fish. Each holds the whole outline, so that a Tab starts no Node.js. */
-import { shellWord } from '../dash-hint.ts';
+import { shellWord } from '../shared/index.ts';
 import type { CommandOutline, OptionOutline, Outline, Values } from './outline.ts';
 
 function flagsOf(options: readonly OptionOutline[]): string {

@@ -6,9 +6,11 @@
  * bytes.
  * INVARIANT: bad lines are counted with the position they are before: resuming neither forgets one nor counts one twice.
  */
-import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { readFileSync, rmSync } from 'node:fs';
 import { crc32c } from '../../common/crc32c.ts';
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
+import { isCount } from '../../common/json-shape.ts';
+import { invalid, parseJson, replaceFile, unlessAbsent } from '../shared/index.ts';
 import { type Line, type Position, START } from './line-splitter.ts';
 import type { RecordCodec } from './records.ts';
 
@@ -115,8 +117,7 @@ function crcOf(saved: Partial<Saved>): number {
 }
 
 function isDone({ number, end, checksum, bad, badLines }: Partial<Saved>): boolean {
-  const counts = [number, end, checksum, bad].every((n) => Number.isSafeInteger(n) && (n ?? -1) >= 0);
-  return counts && Array.isArray(badLines);
+  return [number, end, checksum, bad].every(isCount) && Array.isArray(badLines);
 }
 
 /** Reads and writes the checkpoint of one import. */
@@ -134,13 +135,8 @@ export class Checkpoint {
    * @throws RingkeepError INVALID_ARGUMENT if the file is there and is no checkpoint, DAMAGED if it fails its checksum
    */
   read(): Done | null {
-    let text: string;
-    try {
-      text = readFileSync(this.path, 'utf8');
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null;
-      throw error;
-    }
+    const text = unlessAbsent(() => readFileSync(this.path, 'utf8'));
+    if (text === null) return null;
     const saved = this.#parse(text);
     const { cluster, keyspace, key, codec, reading = '' } = this.#identity;
     const same = saved.cluster === cluster && saved.keyspace === keyspace && saved.key === key;
@@ -150,18 +146,10 @@ export class Checkpoint {
   }
 
   #parse(text: string): Saved {
-    let saved: Partial<Saved> | null = null;
-    try {
-      saved = JSON.parse(text) as Partial<Saved> | null;
-    } catch {
-      // Told below: it may be any file that was named by mistake.
-    }
-    if (saved === null || saved.format !== FORMAT || !isDone(saved)) {
-      throw new RingkeepError(
-        'INVALID_ARGUMENT',
-        `${this.path} is no import checkpoint; remove it to start anew`,
-      );
-    }
+    // It may be any file that was named by mistake.
+    const saved = (parseJson(text) ?? {}) as Partial<Saved>;
+    if (saved.format !== FORMAT || !isDone(saved))
+      throw invalid(`${this.path} is no import checkpoint; remove it to start anew`);
     const { crc, ...rest } = saved;
     if (crc !== undefined && crc !== crcOf(rest))
       throw new RingkeepError('DAMAGED', `${this.path} fails its checksum; remove it to start anew`);
@@ -172,8 +160,7 @@ export class Checkpoint {
   write(done: Done): void {
     const { number, end, checksum, bad, badLines } = done;
     const saved: Saved = { format: FORMAT, ...this.#identity, number, end, checksum, bad, badLines };
-    writeFileSync(`${this.path}.tmp`, `${JSON.stringify({ ...saved, crc: crcOf(saved) })}\n`);
-    renameSync(`${this.path}.tmp`, this.path);
+    replaceFile(this.path, JSON.stringify({ ...saved, crc: crcOf(saved) }), { flush: false });
   }
 
   /** Removes it: the import is complete. */

@@ -5,8 +5,9 @@
 import { pipeline, Readable } from 'node:stream';
 import { createGunzip } from 'node:zlib';
 import iconv from 'iconv-lite';
-import { RingkeepError } from '../../common/errors.ts';
+import type { RingkeepError } from '../../common/errors.ts';
 import { encodingOf } from '../../common/saved-text.ts';
+import { invalid } from '../shared/index.ts';
 
 /** Bytes as they come. */
 export type Chunks = AsyncIterable<Uint8Array>;
@@ -50,7 +51,7 @@ async function* unpacked(chunks: Chunks): Chunks {
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
     if (!code?.startsWith('Z_')) throw error;
-    throw new RingkeepError('INVALID_ARGUMENT', `the gzip data is damaged or cut off: ${message}`);
+    throw invalid(`the gzip data is damaged or cut off: ${message}`);
   }
 }
 
@@ -78,10 +79,7 @@ async function* converted(chunks: Chunks, encoding: string): Chunks {
   const decode = decoderOf(encoding);
   const utf8 = (text: string | null): Uint8Array => {
     if (text !== null) return Buffer.from(text);
-    throw new RingkeepError(
-      'INVALID_ARGUMENT',
-      `the input is cut off, or has bytes that are not ${encoding}`,
-    );
+    throw invalid(`the input is cut off, or has bytes that are not ${encoding}`);
   };
   for await (const chunk of chunks) yield utf8(decode(chunk));
   yield utf8(decode());
@@ -103,7 +101,7 @@ export async function decoded(
   let [first, chunks] = await firstBytes(input);
   if (first[0] === 0x1f && first[1] === 0x8b) [first, chunks] = await firstBytes(unpacked(chunks));
   const foreign = FOREIGN[first.toString('hex')];
-  if (foreign !== undefined) throw new RingkeepError('INVALID_ARGUMENT', `the input is ${foreign}`);
+  if (foreign !== undefined) throw invalid(`the input is ${foreign}`);
   const encoding = encodingOf(first) ?? named;
   const isConverted = !/^utf-?8$/i.test(encoding);
   return { text: isConverted ? converted(chunks, encoding) : chunks, isConverted };
@@ -116,8 +114,5 @@ export function notUtf8(line: Uint8Array): RingkeepError {
   const readings = ['windows-1252', 'windows-1250', 'windows-1251'].map(
     (page) => `${page} reads "${iconv.decode(Buffer.from(word, 'latin1'), page)}"`,
   );
-  return new RingkeepError(
-    'INVALID_ARGUMENT',
-    `the line is not UTF-8; name its code page: --encoding ${readings.join(', ')}`,
-  );
+  return invalid(`the line is not UTF-8; name its code page: --encoding ${readings.join(', ')}`);
 }

@@ -3,8 +3,8 @@ import { CODEC_TAGS } from '../../client/codec.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { CODEC_COUNTER, keyJson } from '../../common/text.ts';
 import { describe } from '../../wire/protocol/index.ts';
+import { EXIT, note, print, printJson } from '../shared/index.ts';
 import { type Row, shown } from './export-row.ts';
-import { EXIT, note, print, printJson } from '../shared/output.ts';
 import type { Input } from './input.ts';
 import { OtherTable } from './table.ts';
 

@@ -10,11 +10,9 @@
 import { CODEC_TAGS, decodeValue, encodeValue } from '../../client/codec.ts';
 import type { ScanRow } from '../../client/index.ts';
 import { crc32c } from '../../common/crc32c.ts';
-import { RingkeepError } from '../../common/errors.ts';
 import { type Fields, isCount } from '../../common/json-shape.ts';
 import { CODEC_COUNTER, keyJson, textOf, toJson } from '../../common/text.ts';
-import { parseExact, sourceOf } from '../shared/json-source.ts';
-import { isJson } from '../keys/input-value.ts';
+import { invalid, isJson, parseExact, sourceOf } from '../shared/index.ts';
 
 /** The field that tells a row of an export from a person's own record. */
 export const MARK = '$ringkeep';
@@ -69,7 +67,7 @@ export function rowLine(row: Row & { readonly version: number }): string {
 }
 
 function bad(why: string): never {
-  throw new RingkeepError('INVALID_ARGUMENT', why);
+  throw invalid(why);
 }
 
 /** Returns the bytes of `{"$base64":"..."}`; null for all else. */

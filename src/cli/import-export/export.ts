@@ -3,18 +3,21 @@
  * linearizable read; all of them together are no snapshot.
  * INVARIANT: a file has its name only once it is complete.
  */
-import { createWriteStream, existsSync } from 'node:fs';
-import { rename, rm, stat } from 'node:fs/promises';
-import { finished } from 'node:stream/promises';
+import { existsSync } from 'node:fs';
+import { rename, rm, stat, writeFile } from 'node:fs/promises';
 import type { Command } from 'commander';
 import type { RingkeepClient, ScanRow } from '../../client/index.ts';
-import { type ClusterOptions, withClient, withCluster, withKeyspace } from '../shared/connection.ts';
+import {
+  type KeyspaceFlags,
+  note,
+  requireWritable,
+  withClient,
+  withKeyspace,
+  write,
+} from '../shared/index.ts';
 import { type Row, rowLine, valueLine } from './export-row.ts';
-import { requireWritable } from '../shared/files.ts';
-import { EXIT, note, write } from '../shared/output.ts';
 
-interface ExportFlags extends ClusterOptions {
-  readonly keyspace: string;
+interface ExportFlags extends KeyspaceFlags {
   readonly withKeys: boolean;
 }
 
@@ -54,19 +57,10 @@ async function writeFileWhole(path: string, pieces: AsyncIterable<string>): Prom
   // A device or pipe has no name to be moved to.
   const direct = await isSpecial(path);
   const target = direct ? path : `${path}.part`;
-  const stream = createWriteStream(target, { flush: !direct });
-  const failed = new Promise<never>((_, reject) => stream.on('error', reject));
-  failed.catch(() => {});
   try {
-    for await (const piece of pieces) {
-      if (stream.write(piece)) continue;
-      await Promise.race([new Promise<void>((resolve) => stream.once('drain', resolve)), failed]);
-    }
-    // Until it is closed: the last write may still fail, and so may the fsync.
-    await finished(stream.end());
+    await writeFile(target, pieces, { flush: !direct });
     if (!direct) await rename(target, path);
   } catch (error) {
-    stream.destroy();
     if (!direct) await rm(target, { force: true });
     throw error;
   }
@@ -90,10 +84,10 @@ async function runExport(file: string, flags: ExportFlags): Promise<void> {
   });
 }
 
-/** Adds the command `export`. `done` is told its exit status. */
-export function addExportCommand(program: Command, done: (status: number) => void): void {
-  const command = program.command('export').description('print the values of a keyspace as JSON Lines');
-  withKeyspace(withCluster(command, TIMEOUT_MS))
+/** Adds the command `export`. */
+export function addExportCommand(program: Command): void {
+  withKeyspace(program.command('export'), TIMEOUT_MS)
+    .description('print the values of a keyspace as JSON Lines')
     .argument('[file]', 'where to write; - is stdout', '-')
     .option('--with-keys', 'a backup: keys, values, and all else that `import` restores them by', false)
     .addHelpText(
@@ -102,8 +96,5 @@ export function addExportCommand(program: Command, done: (status: number) => voi
         'Bytes are printed as {"$base64": "..."}.\n' +
         '\nExamples:\n  ringkeep export users.jsonl --keyspace users\n  ringkeep export --with-keys | gzip > backup.jsonl.gz\n',
     )
-    .action(async (file: string, flags: ExportFlags) => {
-      await runExport(file === '/dev/stdout' ? '-' : file, flags);
-      done(EXIT.OK);
-    });
+    .action((file: string, flags: ExportFlags) => runExport(file === '/dev/stdout' ? '-' : file, flags));
 }

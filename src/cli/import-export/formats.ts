@@ -5,11 +5,10 @@
 import { RingkeepError } from '../../common/errors.ts';
 import { IMPORT_LINE_BYTES_MAX, IMPORT_ROW_BYTES_MAX } from '../../common/limits.ts';
 import { textOf } from '../../common/text.ts';
-import type { Row } from './export-row.ts';
-import { compact } from '../shared/json-source.ts';
-import { isJson } from '../keys/input-value.ts';
+import { compact, invalid, isJson } from '../shared/index.ts';
 import { type Boundary, CR, elementEnds, LF, lineEnds, rowEnds } from './boundaries.ts';
 import { type Chunks, decoded, notUtf8, peek } from './decoding.ts';
+import type { Row } from './export-row.ts';
 import { columnOf, findHeader, type TableOptions } from './header.ts';
 import { type Line, LineSplitter } from './line-splitter.ts';
 import { mayRestore, parseRecord, type RecordOptions } from './records.ts';
@@ -68,17 +67,15 @@ function jsonArray(newline: number, options: RecordOptions): Format {
     header: null,
     boundary: elementEnds(newline),
     isRecord: ({ bytes }) => bytes?.some((byte) => byte > 0x20) ?? true,
-    rowOf: (text) => parseRecord(isJson(text) ? compact(text) : text.trim(), options),
+    rowOf: (text) => parseRecord(text.trim(), options, compact),
   };
 }
 
 function table(newline: number, header: Header, { key: wanted, codec, warn }: ReadingOptions): Format {
   const jsonOf = rowReader(header);
   const key = columnOf(header, wanted);
-  if (wanted !== undefined && key === undefined) {
-    const text = `there is no column "${wanted}"; line ${header.line.number} has ${listed(header.names)}`;
-    throw new RingkeepError('INVALID_ARGUMENT', text);
-  }
+  if (wanted !== undefined && key === undefined)
+    throw invalid(`there is no column "${wanted}"; line ${header.line.number} has ${listed(header.names)}`);
   return {
     header,
     boundary: rowEnds(newline, header),

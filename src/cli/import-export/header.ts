@@ -2,7 +2,7 @@
  * Which row of a table is its header, and what separates cells: the first row that names the key and fits the rows below it.
  * Where another row could be the header as well, the person is asked.
  */
-import { RingkeepError } from '../../common/errors.ts';
+import { invalid } from '../shared/index.ts';
 import { type Dialect, rowEnds } from './boundaries.ts';
 import { LineSplitter } from './line-splitter.ts';
 import { cellsOf, filled, folded, type Header, listed } from './table.ts';
@@ -91,16 +91,12 @@ export function findHeader(head: Uint8Array, newline: number, options: TableOpti
   const keyed = all.filter((row) => columnOf(row, key) !== undefined);
   const candidates = keyed.length > 0 ? keyed : all;
   const header = candidates.find(fits) ?? candidates.find(({ names }) => names.length > 1) ?? candidates[0];
-  if (headerLine !== undefined && header === undefined)
-    throw new RingkeepError('INVALID_ARGUMENT', `no row begins in line ${headerLine}`);
+  if (headerLine !== undefined && header === undefined) throw invalid(`no row begins in line ${headerLine}`);
   if (header === undefined || headerLine !== undefined || keyed.length === 0) return header;
   const rival = rivalOf(header, tables.get(header.delimiter)!, key);
   if (rival === undefined) return header;
   const both = [header, rival]
     .map(({ line, names }) => `line ${line.number} (${listed(names)})`)
     .join(' or ');
-  throw new RingkeepError(
-    'INVALID_ARGUMENT',
-    `the header may be ${both}; check --key, or name it with --header-line`,
-  );
+  throw invalid(`the header may be ${both}; check --key, or name it with --header-line`);
 }

@@ -1,31 +1,32 @@
 /** The command `import`: its options, and where a run begins. */
 import { existsSync } from 'node:fs';
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import type { Ack, RingkeepClient } from '../../client/index.ts';
-import { RingkeepError } from '../../common/errors.ts';
+import type { Ack } from '../../client/index.ts';
 import {
-  type ClusterOptions,
+  ackOption,
   clusterStatus,
   count,
-  withClient,
-  withCluster,
+  given,
+  inKeyspace,
+  invalid,
+  isJson,
+  type KeyOperations,
+  type KeyspaceFlags,
+  note,
+  type SetStatus,
   withKeyspace,
-} from '../shared/connection.ts';
-import { MARK } from './export-row.ts';
-import { ackOf, ackOption, operationsOn } from '../keys/commands.ts';
-import { note } from '../shared/output.ts';
-import { isJson } from '../keys/input-value.ts';
+} from '../shared/index.ts';
 import { Checkpoint, NOTHING_DONE } from './checkpoint.ts';
 import { isEncoding } from './decoding.ts';
 import { dryRun } from './dry-run.ts';
+import { MARK } from './export-row.ts';
 import { FORMATS, type ReadingOptions } from './formats.ts';
 import type { ImporterOptions } from './importer.ts';
 import { firstLines, type Input, isInput, openInput, skipTo } from './input.ts';
 import { ImportRun, type RunFlags, type Start, warner } from './run.ts';
 import { listed } from './table.ts';
 
-interface ImportFlags extends ClusterOptions, Omit<ReadingOptions, 'warn'>, RunFlags {
-  readonly keyspace: string;
+interface ImportFlags extends KeyspaceFlags, Omit<ReadingOptions, 'warn'>, RunFlags {
   readonly ack?: Ack;
   readonly dryRun?: boolean;
 }
@@ -46,14 +47,10 @@ Examples:
 `;
 
 /** Returns what writes rows into a keyspace. */
-export function writerTo(
-  client: RingkeepClient,
-  flags: Pick<ImportFlags, 'keyspace' | 'ack'>,
-): ImporterOptions['put'] {
-  const operations = operationsOn(client, flags.keyspace);
-  const options = ackOf(flags);
+function writerTo(keys: KeyOperations, { ack }: ImportFlags): ImporterOptions['put'] {
+  const options = given({ ack });
   return ({ key, value, codec }, ttlMs) =>
-    operations.putEncoded(key, value, codec, ttlMs === null ? options : { ...options, ttlMs });
+    keys.putEncoded(key, value, codec, ttlMs === null ? options : { ...options, ttlMs });
 }
 
 /** Opens what is imported without `--key`; unless that is an export, the command line is wrong. */
@@ -79,13 +76,8 @@ async function checkpointOf(input: Input, flags: ImportFlags): Promise<Checkpoin
   if (resume === false || (resume === true && input.size === null)) return null;
   const cluster = (await clusterStatus(flags)).topology?.clusterId ?? '';
   const reading = [format, delimiter, quotes, headerLine, oldExport && 'old'].join('');
-  return new Checkpoint(resume === true ? `${input.name}.ringkeep-import` : resume, {
-    cluster,
-    keyspace,
-    key,
-    codec,
-    reading,
-  });
+  const path = resume === true ? `${input.name}.ringkeep-import` : resume;
+  return new Checkpoint(path, { cluster, keyspace, key, codec, reading });
 }
 
 async function startOf(input: Input, flags: ImportFlags): Promise<Start> {
@@ -100,7 +92,7 @@ async function startOf(input: Input, flags: ImportFlags): Promise<Start> {
   input.close();
   if (input.size === null) {
     const text = `${input.name} does not begin as it did when the import was interrupted; remove ${checkpoint?.path} to start anew`;
-    throw new RingkeepError('INVALID_ARGUMENT', text);
+    throw invalid(text);
   }
   if (!flags.json) note(`${input.name} has changed; starting from its beginning`);
   return { input: await openInput(input.name, flags), done: NOTHING_DONE, checkpoint };
@@ -117,7 +109,7 @@ async function runImport(file: string, flags: ImportFlags, command: Command): Pr
   if (headerAt > 1) warn(`line ${headerAt} is the header; what stands above it is left out`);
   if (flags.dryRun) return dryRun(input, json);
   const start = await startOf(input, flags);
-  return withClient(flags, (client) => new ImportRun(writerTo(client, flags), start, flags).run());
+  return inKeyspace(flags, (keys) => new ImportRun(writerTo(keys, flags), start, flags).run());
 }
 
 function parseEncoding(text: string): string {
@@ -133,10 +125,10 @@ function parseDelimiter(text: string): string {
   throw new InvalidArgumentError('It is one ASCII character, or the word tab.');
 }
 
-/** Adds the command `import`. `done` is told its exit status. */
-export function addImportCommand(program: Command, done: (status: number) => void): void {
+/** Adds the command `import`. */
+export function addImportCommand(program: Command, done: SetStatus): void {
   const command = program.command('import').description('write the records of a file, or restore an export');
-  withKeyspace(withCluster(command, TIMEOUT_MS))
+  withKeyspace(command, TIMEOUT_MS)
     .argument('<file>', 'JSON Lines, a JSON array, CSV or TSV; - reads stdin')
     .option('--key <field>', 'field or column that is the key; an export needs none')
     .option('--dry-run', 'show the first records as they would be stored, and write nothing')

@@ -7,8 +7,9 @@
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import { TTL_MS_MAX } from '../../common/limits.ts';
 import { describe } from '../../wire/protocol/index.ts';
-import type { Row } from './export-row.ts';
+import { invalid } from '../shared/index.ts';
 import { type BadLine, type Done, DonePrefix } from './checkpoint.ts';
+import type { Row } from './export-row.ts';
 import type { Line, Position } from './line-splitter.ts';
 import { OtherTable } from './table.ts';
 
@@ -179,9 +180,7 @@ export class Importer {
     if (this.#bad <= errorsMax) done(bad);
     else {
       const text = `more than ${errorsMax} bad lines, the last one is line ${line.number}`;
-      this.#fail(
-        new RingkeepError('INVALID_ARGUMENT', `${text} (${describe(error)}); --max-errors allows more`),
-      );
+      this.#fail(invalid(`${text} (${describe(error)}); --max-errors allows more`));
     }
   }
 

@@ -5,7 +5,7 @@
 import { createReadStream, fstatSync, openSync, statSync } from 'node:fs';
 import { Socket } from 'node:net';
 import type { Readable } from 'node:stream';
-import { RingkeepError } from '../../common/errors.ts';
+import { invalid } from '../shared/index.ts';
 import { type Chunks, peek } from './decoding.ts';
 import { beginReading, type Reading, type ReadingOptions } from './formats.ts';
 import type { Line, Position } from './line-splitter.ts';
@@ -27,7 +27,7 @@ export interface Input extends Reading {
 function openStream(path: string): { readonly stream: Readable; readonly size: number | null } {
   if (STDIN.includes(path)) return { stream: process.stdin, size: null };
   const about = statSync(path);
-  if (about.isDirectory()) throw new RingkeepError('INVALID_ARGUMENT', `${path} is a directory; name a file`);
+  if (about.isDirectory()) throw invalid(`${path} is a directory; name a file`);
   const fd = openSync(path, 'r');
   // Read as a file, a silent pipe would hold a thread, and with it the exit. On macOS a socket misses the end of a named one.
   if (about.isFIFO() && process.platform === 'linux')

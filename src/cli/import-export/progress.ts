@@ -2,7 +2,7 @@
  * A progress line on stderr, for a terminal only; silent everywhere else, so that logs of scripts stay readable.
  */
 import { formatBytes } from '../../common/report/format.ts';
-import { showLine } from '../shared/output.ts';
+import { showLine } from '../shared/index.ts';
 
 const BAR_CELLS = 24;
 

@@ -9,8 +9,8 @@ import { CODEC_TAGS, encodeValue } from '../../client/codec.ts';
 import { encodeKey } from '../../client/options.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { type Fields, isFields } from '../../common/json-shape.ts';
+import { invalid, parseExact, parseJson, sourceOf } from '../shared/index.ts';
 import { MARK, markedRow, oldRow, type Row } from './export-row.ts';
-import { parseExact, sourceOf } from '../shared/json-source.ts';
 import { listed } from './table.ts';
 
 /** Codecs that can hold a JSON record. */
@@ -29,44 +29,39 @@ export function mayRestore({ key = 'key' }: RecordOptions): boolean {
   return key === 'key';
 }
 
-function bad(why: string): RingkeepError {
-  return new RingkeepError('INVALID_ARGUMENT', why);
-}
-
 function keyOf(record: Fields, field: string, text: string): string {
   const value = Object.hasOwn(record, field) ? record[field] : undefined;
-  if (value === undefined) throw bad(`there is no field "${field}" among ${listed(Object.keys(record))}`);
-  if (value === null) throw bad(`field "${field}" is null`);
+  if (value === undefined) throw invalid(`there is no field "${field}" among ${listed(Object.keys(record))}`);
+  if (value === null) throw invalid(`field "${field}" is null`);
   if (value === '')
     throw new RingkeepError('KEY_TOO_LARGE', `field "${field}" is empty; a key has 1 byte at least`);
   if (typeof value === 'string') return value;
-  if (typeof value !== 'number') throw bad(`field "${field}" is neither text nor a number`);
+  if (typeof value !== 'number') throw invalid(`field "${field}" is neither text nor a number`);
   const key = String(value);
   const source = sourceOf(text, field);
   // Read as numbers, 9007199254740993 and 9007199254740992 are the same, and so are 1e2, 100.0 and 100.
   if (!Number.isSafeInteger(value) || source !== key) {
-    throw bad(`field "${field}" is the number ${source.slice(0, 40)}, which is not exact as a key: quote it`);
+    throw invalid(
+      `field "${field}" is the number ${source.slice(0, 40)}, which is not exact as a key: quote it`,
+    );
   }
   return key;
 }
 
 /**
- * Returns what is stored of a line.
+ * Returns what is stored of a line. `tidy` may change the space in it, once it is known to be JSON.
  * @throws RingkeepError INVALID_ARGUMENT that says what is wrong with the line
  */
-export function parseRecord(text: string, options: RecordOptions): Row {
-  let fields: unknown;
-  try {
-    fields = JSON.parse(text);
-  } catch {
-    throw bad('the line is not JSON');
-  }
-  if (!isFields(fields)) throw bad('the line is not a JSON object');
+export function parseRecord(line: string, options: RecordOptions, tidy = (json: string) => json): Row {
+  const fields = parseJson(line);
+  if (fields === undefined) throw invalid('the line is not JSON');
+  if (!isFields(fields)) throw invalid('the line is not a JSON object');
+  const text = tidy(line);
   const codec = CODEC_TAGS[options.codec];
   if (MARK in fields && mayRestore(options)) return markedRow(fields, text);
   if (options.oldExport) return oldRow(fields, text, codec);
   if (options.key === undefined)
-    throw bad(`the line has no field "${MARK}", as rows of an export have; records need --key`);
+    throw invalid(`the line has no field "${MARK}", as rows of an export have; records need --key`);
   const key = encodeKey(keyOf(fields, options.key, text));
   const value =
     options.codec === 'json' ? Buffer.from(text, 'utf8') : encodeValue('msgpack', parseExact(text));

@@ -2,7 +2,7 @@
  * One run of an import: puts the input, the importer, the checkpoint and the file of rejected lines together, and says how it went.
  * INVARIANT: the checkpoint is removed only when every line was taken; in every other case it stays or is written.
  */
-import { EXIT, note, print, printJson } from '../shared/output.ts';
+import { EXIT, note, print, printJson } from '../shared/index.ts';
 import { BAD_LINES_KEPT, type BadLine, type Checkpoint, type Done } from './checkpoint.ts';
 import { type ImportCounts, Importer, type ImporterOptions } from './importer.ts';
 import type { Input } from './input.ts';

@@ -6,6 +6,7 @@
 import Papa from 'papaparse';
 import { RingkeepError } from '../../common/errors.ts';
 import { textOf } from '../../common/text.ts';
+import { invalid } from '../shared/index.ts';
 import type { Dialect } from './boundaries.ts';
 import { notUtf8 } from './decoding.ts';
 import type { Line } from './line-splitter.ts';
@@ -19,10 +20,6 @@ export interface Header extends Dialect {
 
 /** Of a row behind which the others would be misread: it ends the import. */
 export class OtherTable extends RingkeepError {}
-
-function invalid(why: string): RingkeepError {
-  return new RingkeepError('INVALID_ARGUMENT', why);
-}
 
 /** Returns the cells of a row; null if its quotes are wrong. */
 export function cellsOf(row: string, { delimiter, quotes }: Dialect): string[] | null {

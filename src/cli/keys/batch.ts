@@ -6,22 +6,25 @@ import { readFile } from 'node:fs/promises';
 import { buffer } from 'node:stream/consumers';
 import type { Command } from 'commander';
 import { JsonText } from '../../client/codec.ts';
-import type { Ack, BatchOperation, BatchReceipt } from '../../client/index.ts';
-import { RingkeepError } from '../../common/errors.ts';
+import type { BatchOperation, BatchReceipt } from '../../client/index.ts';
 import { savedText } from '../../common/saved-text.ts';
 import { toJson } from '../../common/text.ts';
-import { type ClusterOptions, withClient, withCluster, withKeyspace } from '../shared/connection.ts';
-import { requireFile } from '../shared/files.ts';
-import { compact, parseExact, sourceOf } from '../shared/json-source.ts';
-import { ackOption, ackOptions, durable, idempotencyOption } from './commands.ts';
-import { answerByStatus, EXIT, note, print } from '../shared/output.ts';
-import { isJson } from './input-value.ts';
-
-interface BatchFlags extends ClusterOptions {
-  readonly keyspace: string;
-  readonly ack?: Ack;
-  readonly idempotencyKey?: string;
-}
+import {
+  answerByStatus,
+  compact,
+  EXIT,
+  inKeyspace,
+  invalid,
+  note,
+  parseExact,
+  parseJson,
+  print,
+  requireFile,
+  type SetStatus,
+  sourceOf,
+  withKeyspace,
+} from '../shared/index.ts';
+import { DISKS, heldText, type WriteFlags, withWrite, writeOptions } from './writes.ts';
 
 const HELP = `
 Each line is one operation: put (value, ttlMs), delete, increment (delta, ttlMs) or check, with a key, and but for increments
@@ -32,10 +35,13 @@ Example:
   {"type":"increment","key":"stock:{tea}","delta":-2}
   {"type":"put","key":"order:{tea}:7","value":{"amount":2},"ifAbsent":true}
   END
+
+Exit status: 0 if it was written; 1 if a condition did not hold; 4 after an error.
 `;
 
-function operationOf(line: string): BatchOperation {
-  const operation = JSON.parse(line) as { value?: unknown; delta?: unknown } | null;
+function operationOf(line: string, number: number): BatchOperation {
+  const operation = parseJson(line) as { value?: unknown; delta?: unknown } | null | undefined;
+  if (operation === undefined) throw invalid(`line ${number} is not JSON; write each operation on one line`);
   if (operation?.value !== undefined) operation.value = new JsonText(compact(sourceOf(line, 'value')));
   if (typeof operation?.delta === 'number') operation.delta = parseExact(sourceOf(line, 'delta'));
   return operation as BatchOperation;
@@ -44,36 +50,28 @@ function operationOf(line: string): BatchOperation {
 /** Reads one operation per line; what is wrong with them the SDK says. */
 function operationsOf(input: Uint8Array): BatchOperation[] {
   const text = savedText(input);
-  if (text === null)
-    throw new RingkeepError('INVALID_ARGUMENT', 'the batch is not UTF-8 text, nor UTF-16; save it as UTF-8');
-  return text.split(text.includes('\n') ? '\n' : '\r').flatMap((line, at) => {
-    if (line.trim() === '') return [];
-    if (isJson(line)) return operationOf(line);
-    throw new RingkeepError(
-      'INVALID_ARGUMENT',
-      `line ${at + 1} is not JSON; write each operation on one line`,
-    );
-  });
+  if (text === null) throw invalid('the batch is not UTF-8 text, nor UTF-16; save it as UTF-8');
+  const lines = text.split(text.includes('\n') ? '\n' : '\r');
+  return lines.flatMap((line, at) => (line.trim() === '' ? [] : operationOf(line, at + 1)));
 }
 
 async function show(operations: readonly BatchOperation[], receipt: BatchReceipt): Promise<void> {
   const { applied, version, durability, results } = receipt;
-  if (applied) await print(`wrote ${operations.length} keys (version ${version}, on ${durable(durability)})`);
+  if (applied) await print(`wrote ${operations.length} keys (version ${version}, on ${DISKS[durability]})`);
   for (const [at, { key, type }] of operations.entries()) {
     const { failed, version: held, exact } = results[at]!;
-    if (failed) note(`not written: ${key} ${held === 0 ? 'is absent' : `has version ${held}`}`);
+    if (failed) note(`not written: ${heldText(key, held)}`);
     else if (applied && type === 'increment' && exact !== null) await print(`${key} ${exact}`);
   }
 }
 
-async function batch(file: string, flags: BatchFlags): Promise<number> {
+async function batch(file: string, flags: WriteFlags): Promise<number> {
   if (file !== '-') requireFile(file);
   const operations = operationsOf(file === '-' ? await buffer(process.stdin) : await readFile(file));
-  return withClient(
+  return inKeyspace(
     flags,
-    async (client) => {
-      const target = flags.keyspace === '' ? client : client.keyspace(flags.keyspace);
-      const receipt = await target.batch(operations, ackOptions(flags));
+    async (keys, client) => {
+      const receipt = await keys.batch(operations, writeOptions(flags));
       if (flags.json) await print(toJson({ ...receipt, session: client.defaultSession.token }));
       else await show(operations, receipt);
       return receipt.applied ? EXIT.OK : EXIT.FAILED;
@@ -82,20 +80,12 @@ async function batch(file: string, flags: BatchFlags): Promise<number> {
   );
 }
 
-/** Adds the command `batch`. `done` is told the exit status. */
-export function addBatchCommand(program: Command, done: (status: number) => void): void {
-  const command = program
-    .command('batch')
-    .description('write several keys of one hash tag, all or nothing; status 1 if a condition fails');
-  withKeyspace(withCluster(command))
+/** Adds the command `batch`. */
+export function addBatchCommand(program: Command, done: SetStatus): void {
+  withWrite(withKeyspace(program.command('batch')))
+    .description('write several keys of one hash tag, all or nothing; status 1 if a condition fails')
     .argument('<file>', 'lines of JSON; - reads them from stdin')
-    .addOption(ackOption())
-    .addOption(idempotencyOption())
     .addHelpText('after', HELP)
-    .addHelpText(
-      'after',
-      'Exit status: 0 if it was written; 1 if a condition did not hold; 4 after an error.\n',
-    )
     .hook('preAction', answerByStatus)
-    .action(async (file: string, flags: BatchFlags) => done(await batch(file, flags)));
+    .action(async (file: string, flags: WriteFlags) => done(await batch(file, flags)));
 }

@@ -1,17 +1,32 @@
 /**
- * Deleting many keys: `del` with several, and `clear`. A person is told how many, and asked; a script is not.
+ * The commands `del` and `clear`. Before several keys go, a person is told how many, and asked; a script is not.
  * INVARIANT: unless somebody has answered the question, a whole keyspace goes only with `--all`: an unset variable looks like no prefix.
  */
 import type { Command } from 'commander';
-import type { Ack, Keyspace, RingkeepClient, WriteOptions } from '../../client/index.ts';
-import { type ClusterOptions, withClient } from '../shared/connection.ts';
-import { EXIT, note, print, printJson, shownError } from '../shared/output.ts';
-import { confirm, isPersonThere } from '../shared/question.ts';
+import type { RingkeepClient } from '../../client/index.ts';
+import {
+  ackOption,
+  confirm,
+  EXIT,
+  inKeyspace,
+  isPersonThere,
+  note,
+  print,
+  printJson,
+  type SetStatus,
+  shownError,
+  withKeyspace,
+} from '../shared/index.ts';
+import {
+  hasCondition,
+  type WriteFlags,
+  withConditions,
+  withWrite,
+  writeKey,
+  writeOptions,
+} from './writes.ts';
 
-/** Options of both commands. */
-export interface DeletionFlags extends ClusterOptions {
-  readonly keyspace: string;
-  readonly ack?: Ack;
+interface DeletionFlags extends WriteFlags {
   readonly yes: boolean;
   readonly all?: boolean;
 }
@@ -31,35 +46,28 @@ async function isDeclined(what: string, { keyspace, url }: DeletionFlags): Promi
   return true;
 }
 
-function withTarget(
-  flags: DeletionFlags,
-  use: (target: Keyspace | RingkeepClient, options: WriteOptions, client: RingkeepClient) => Promise<number>,
-): Promise<number> {
-  const { keyspace, ack } = flags;
-  return withClient(flags, (client) =>
-    use(keyspace === '' ? client : client.keyspace(keyspace), ack === undefined ? {} : { ack }, client),
-  );
-}
-
-function tell(deleted: number, client: RingkeepClient, { json }: DeletionFlags): Promise<void> {
-  return json
-    ? printJson({ deleted, session: client.defaultSession.token })
-    : print(`deleted ${counted(deleted)}`);
+function tell(deleted: number, client: RingkeepClient, flags: DeletionFlags): Promise<void> {
+  if (flags.json) return printJson({ deleted, session: client.defaultSession.token });
+  return print(`deleted ${counted(deleted)}`);
 }
 
 /** Deletes keys, tells of each that has failed, and resolves with the exit status. */
-export function deleteKeys(named: readonly string[], flags: DeletionFlags): Promise<number> {
+function deleteKeys(named: readonly string[], flags: DeletionFlags, command: Command): Promise<number> {
+  const first = named[0]!;
+  if (named.length === 1)
+    return writeKey('deleted', first, flags, (keys, options) => keys.delete(first, options));
+  if (hasCondition(flags) || flags.idempotencyKey !== undefined)
+    command.error(
+      'error: a condition or an idempotency key goes with one key; for several, see `ringkeep batch`',
+    );
   const keys = new Set(named);
-  return withTarget(flags, async (target, options, client) => {
+  return inKeyspace(flags, async (target, client) => {
     if (isAsked(flags) && (await isDeclined(counted(keys.size), flags))) return EXIT.FAILED;
-    const failed = (await target.deleteMany(keys, options)).filter((result) => !result.ok);
+    const failed = (await target.deleteMany(keys, writeOptions(flags))).filter((result) => !result.ok);
     for (const { key, error: cause } of failed) {
       const error = shownError(cause)!;
-      note(
-        flags.json
-          ? JSON.stringify({ key, error })
-          : `error: ${error.code} ${JSON.stringify(key)}: ${error.message}`,
-      );
+      if (flags.json) note(JSON.stringify({ key, error }));
+      else note(`error: ${error.code} ${JSON.stringify(key)}: ${error.message}`);
     }
     await tell(keys.size - failed.length, client, flags);
     return failed.length === 0 ? EXIT.OK : EXIT.FAILED;
@@ -67,18 +75,38 @@ export function deleteKeys(named: readonly string[], flags: DeletionFlags): Prom
 }
 
 /** Deletes the keys that begin with `prefix`, and resolves with the exit status. */
-export function clearKeys(prefix: string, flags: DeletionFlags, command: Command): Promise<number> {
+function clearKeys(prefix: string, flags: DeletionFlags, command: Command): Promise<number> {
   if (flags.all && prefix !== '')
     command.error('error: --all is every key of the keyspace, and takes no prefix');
   if (prefix === '' && !flags.all && !isAsked(flags))
     command.error('error: the prefix is missing or empty; to delete every key of the keyspace, add --all');
-  return withTarget(flags, async (target, options, client) => {
+  return inKeyspace(flags, async (target, client) => {
     const found = isAsked(flags) ? await target.count(prefix) : null;
     if (found) {
       const which = prefix === '' ? ', all that there are,' : ` with the prefix ${JSON.stringify(prefix)}`;
       if (await isDeclined(`${counted(found)}${which}`, flags)) return EXIT.FAILED;
     }
-    await tell(found === 0 ? 0 : await target.clear(prefix, options), client, flags);
+    await tell(found === 0 ? 0 : await target.clear(prefix, writeOptions(flags)), client, flags);
     return EXIT.OK;
   });
+}
+
+/** Adds the commands `del` and `clear`. */
+export function addDeleteCommands(program: Command, done: SetStatus): void {
+  withWrite(withConditions(withKeyspace(program.command('del').alias('delete').description('delete keys'))))
+    .argument('<key...>')
+    .option('-y, --yes', 'do not ask at a terminal before several keys are deleted', false)
+    .addHelpText('after', '\nExamples:\n  ringkeep del user:1\n  ringkeep del user:1 user:2 user:3\n')
+    .action(async (keys, flags, command) => done(await deleteKeys(keys, flags, command)));
+  withKeyspace(program.command('clear').description('delete all keys that begin with a prefix'))
+    .argument('[prefix]', 'what the keys begin with', '')
+    .option('--all', 'every key of the keyspace, instead of a prefix')
+    .option('-y, --yes', 'do not ask', false)
+    .addOption(ackOption())
+    .addHelpText(
+      'after',
+      '\nAt a terminal it counts the keys, and asks. Where it does not ask, it needs a prefix or --all.\n' +
+        '\nExamples:\n  ringkeep clear session:\n  ringkeep clear --all --keyspace drafts --yes\n',
+    )
+    .action(async (prefix, flags, command) => done(await clearKeys(prefix, flags, command)));
 }

@@ -1,13 +1,12 @@
 /**
  * What a person types into `put`, as a value: which codec it gets, and the bytes that are stored. The way back to text is
- * common/text.ts.
+ * shown-value.ts.
  */
 import { InvalidArgumentError } from 'commander';
 import { CODEC_TAGS, type CodecName, encodeValue, isCodecName } from '../../client/codec.ts';
-import { RingkeepError } from '../../common/errors.ts';
 import { markedEncoding, savedText } from '../../common/saved-text.ts';
 import { textOf } from '../../common/text.ts';
-import { parseExact } from '../shared/json-source.ts';
+import { invalid, isJson, parseExact } from '../shared/index.ts';
 
 /** Bytes with the tag of their codec, as they are stored. */
 export interface EncodedValue {
@@ -15,30 +14,18 @@ export interface EncodedValue {
   readonly codec: number;
 }
 
-/** How `put` reads its value; `auto` is JSON if it is JSON, else text, else bytes. */
-export type InputCodec = CodecName | 'auto';
-
 /** Parses the option `--codec`. */
 export function parseCodec(text: string): CodecName {
   if (isCodecName(text)) return text;
   throw new InvalidArgumentError(`Use ${Object.keys(CODEC_TAGS).join(', ')}.`);
 }
 
-/** Whether text is one JSON value. */
-export function isJson(text: string): boolean {
-  try {
-    JSON.parse(text);
-    return true;
-  } catch {
-    return false;
-  }
-}
-
 /**
  * Encodes what a person gave as a value. JSON is kept as it was written, in UTF-8 and without a byte order mark.
+ * `auto` is JSON if it is JSON, else text, else bytes.
  * @throws RingkeepError INVALID_ARGUMENT if it is not what `codec` says
  */
-export function encodeInput(input: Uint8Array, codec: InputCodec): EncodedValue {
+export function encodeInput(input: Uint8Array, codec: CodecName | 'auto'): EncodedValue {
   if (codec === 'bytes') return { bytes: input, codec: CODEC_TAGS.bytes };
   const isUtf8 = textOf(input) !== null;
   const text = savedText(input);
@@ -51,8 +38,7 @@ export function encodeInput(input: Uint8Array, codec: InputCodec): EncodedValue 
     return { bytes: Buffer.from(text.trim()), codec: CODEC_TAGS.json };
   }
   if (codec === 'auto') return { bytes: input, codec: isUtf8 ? CODEC_TAGS.string : CODEC_TAGS.bytes };
-  if (!isUtf8 && !isText)
-    throw new RingkeepError('INVALID_ARGUMENT', 'the value is not UTF-8 text, nor UTF-16; use --codec bytes');
+  if (!isUtf8 && !isText) throw invalid('the value is not UTF-8 text, nor UTF-16; use --codec bytes');
   if (codec === 'string') return { bytes: isUtf8 ? input : Buffer.from(text!), codec: CODEC_TAGS.string };
-  throw new RingkeepError('INVALID_ARGUMENT', 'the value is not JSON; quote text, or use --codec string');
+  throw invalid('the value is not JSON; quote text, or use --codec string');
 }

@@ -2,18 +2,23 @@
  * The commands `scan` and `watch`: keys of a keyspace in their order, and what changes of them, a line each.
  * INVARIANT: a line is whole, and written before the next change is asked for: a reader that is slow slows the watch down, and nothing else.
  */
-
 import { type Command, Option } from 'commander';
 import type { RangeOptions, ScannedEntry, ScannedKey, Watch } from '../../client/index.ts';
 import { type Stored, scanStored, watchStored } from '../../client/stored.ts';
 import { keyJson } from '../../common/text.ts';
-import { type ClusterOptions, count, withClient, withCluster, withKeyspace } from '../shared/connection.ts';
-import { operationsOn } from './commands.ts';
-import { EXIT, note, print } from '../shared/output.ts';
+import {
+  count,
+  given,
+  inKeyspace,
+  type KeyspaceFlags,
+  note,
+  print,
+  printResult,
+  withKeyspace,
+} from '../shared/index.ts';
 import { shownValue } from './shown-value.ts';
 
-interface RangeFlags extends ClusterOptions, RangeOptions {
-  readonly keyspace: string;
+interface RangeFlags extends KeyspaceFlags, RangeOptions {
   readonly keys: boolean;
   readonly limit?: number;
 }
@@ -31,7 +36,7 @@ interface WatchFlags extends RangeFlags {
 const LIMIT_MAX = 2 ** 31;
 
 function withRange(command: Command): Command {
-  return withKeyspace(withCluster(command))
+  return withKeyspace(command)
     .argument('[prefix]', 'what the keys begin with', '')
     .option('--gt <key>', 'keys after this one only')
     .addOption(new Option('--gte <key>', 'this key and those after it only').conflicts('gt'))
@@ -42,8 +47,7 @@ function withRange(command: Command): Command {
 }
 
 function boundsOf({ gt, gte, lt, lte }: RangeFlags): RangeOptions {
-  const bounds = Object.entries({ gt, gte, lt, lte }).filter(([, key]) => key !== undefined);
-  return Object.fromEntries(bounds) as RangeOptions;
+  return given({ gt, gte, lt, lte });
 }
 
 /** Whether text can stand between tabs on a line of a terminal. */
@@ -68,14 +72,13 @@ function entryLine(entry: ScannedKey & { readonly value?: Stored | undefined }, 
 }
 
 async function scan(prefix: string, flags: ScanFlags): Promise<void> {
-  await withClient(flags, async (client) => {
-    const keyspace = operationsOn(client, flags.keyspace);
+  await inKeyspace(flags, async (keyspace) => {
     const { timeout: timeoutMs, json, keys, reverse, limit } = flags;
     if (flags.count) {
       const found = await keyspace.count(prefix, { ...boundsOf(flags), timeoutMs });
-      return print(json ? `{"count":${found}}` : `${found}`);
+      return printResult(flags, { count: found }, `${found}`);
     }
-    const options = { ...boundsOf(flags), timeoutMs, reverse, ...(limit === undefined ? {} : { limit }) };
+    const options = { ...boundsOf(flags), timeoutMs, reverse, ...given({ limit }) };
     const found: AsyncIterable<ScannedKey | ScannedEntry<Stored>> = keys
       ? keyspace.keys(prefix, options)
       : scanStored(keyspace.context, prefix, options);
@@ -100,8 +103,7 @@ async function tell(
 }
 
 async function watch(prefix: string, flags: WatchFlags): Promise<void> {
-  await withClient(flags, async (client) => {
-    const keyspace = operationsOn(client, flags.keyspace);
+  await inKeyspace(flags, async (keyspace) => {
     const { from, snapshot, keys: keysOnly } = flags;
     const start = from === undefined ? { snapshot } : { from };
     const changes = watchStored(keyspace.context, prefix, { ...boundsOf(flags), ...start, keysOnly });
@@ -118,8 +120,8 @@ async function watch(prefix: string, flags: WatchFlags): Promise<void> {
   });
 }
 
-/** Adds the commands `scan` and `watch`. `done` is told the exit status. */
-export function addRangeCommands(program: Command, done: (status: number) => void): void {
+/** Adds the commands `scan` and `watch`. */
+export function addRangeCommands(program: Command): void {
   withRange(program.command('scan').description('print keys and values in the order of the keys'))
     .option('--reverse', 'from the last key to the first', false)
     .addOption(new Option('--count', 'print only how many there are').default(false).conflicts(['limit']))
@@ -129,26 +131,16 @@ export function addRangeCommands(program: Command, done: (status: number) => voi
         '\nExamples:\n  ringkeep scan user:\n  ringkeep scan user: --keys --limit 10 --reverse\n' +
         '  ringkeep scan --gte 2026-01 --lt 2026-02 --keyspace days --count\n',
     )
-    .action(async (prefix: string, flags: ScanFlags) => {
-      await scan(prefix, flags);
-      done(EXIT.OK);
-    });
-  withRange(
-    program.command('watch').description('print every committed change of keys, until it is interrupted'),
-  )
-    .addOption(new Option('--snapshot', 'print what is there first').default(false))
-    .addOption(
-      new Option('--from <token>', 'go on where an earlier watch of the same keys has ended').conflicts(
-        'snapshot',
-      ),
-    )
+    .action(scan);
+  const from = new Option('--from <token>', 'go on where an earlier watch of the same keys has ended');
+  withRange(program.command('watch'))
+    .description('print every committed change of keys, until it is interrupted')
+    .option('--snapshot', 'print what is there first', false)
+    .addOption(from.conflicts('snapshot'))
     .addHelpText(
       'after',
       '\nA line is `put` or `delete`, the key, and the value, with tabs between them. The token is printed at the end, and in every line of --json.\n' +
         '\nExamples:\n  ringkeep watch user:\n  ringkeep watch --snapshot --keyspace orders --json\n',
     )
-    .action(async (prefix: string, flags: WatchFlags) => {
-      await watch(prefix, flags);
-      done(EXIT.OK);
-    });
+    .action(watch);
 }

@@ -7,7 +7,7 @@ import { CODEC_TAGS, decodeValue } from '../../client/codec.ts';
 import type { Stored } from '../../client/stored.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { textOf, toJson } from '../../common/text.ts';
-import { replaceNumbers } from '../shared/json-source.ts';
+import { replaceNumbers } from '../shared/index.ts';
 
 /** The two forms of a value. */
 export interface ShownValue {

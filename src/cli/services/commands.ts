@@ -1,7 +1,7 @@
 /**
  * The commands `node` and `router`: one process each, for machines of their own; `up` starts the same two.
  * Options are checked for their form here and for their sense where they are used. How such a process lives and ends is
- * service.ts.
+ * process.ts.
  */
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { Ack } from '../../client/index.ts';
@@ -14,10 +14,12 @@ import {
   REPLICATION_FACTOR_MAX,
   VALUE_BYTES_CEILING,
 } from '../../common/limits.ts';
-import { LOG_LEVELS, type LogLevel } from '../../common/log.ts';
+import { LOG_LEVELS, type Log } from '../../common/log.ts';
+import type { NodeOptions } from '../../node/options.ts';
+import type { RouterOptions } from '../../router/index.ts';
 import { formatAddress, parseClusterUrl } from '../../wire/dial/index.ts';
-import { ACK_LEVELS, count, withJson } from '../shared/connection.ts';
-import { runService } from './process.ts';
+import { count, newClusterAckOption, type SetStatus, withJson } from '../shared/index.ts';
+import { type ProcessFlags, runService } from './process.ts';
 
 const NODES_MAX = 1_000;
 /** Sizes of logs: a few records to a terabyte. */
@@ -26,49 +28,26 @@ const bytes = count(4_096, 2 ** 40);
 const interval = count(1_000, 31 * 24 * 3_600_000);
 const protocol = count(PROTOCOL_MIN, PROTOCOL_MAX);
 
-interface ServiceFlags {
+/** Flags that are handed on as they are, since node and router have options of these names. */
+type CommonName = 'id' | 'listen' | 'httpListen' | 'advertiseClient' | 'insecure' | 'protocolMax';
+type SizeName = 'valueBytesMax' | 'checkpointBytes' | 'walRetentionBytes' | 'walSegmentBytes';
+type PaceName = 'scrubIntervalMs' | 'scrubBytesPerSecond' | 'tableCheckIntervalMs' | 'saltReadsPerSecond';
+type ShapeName = 'initialNodes' | 'partitions' | 'replicationFactor';
+
+interface ServiceFlags extends ProcessFlags {
   readonly data: string;
-  readonly listen: string;
-  readonly httpListen?: string;
-  readonly advertiseClient?: string;
-  readonly insecure: boolean;
-  readonly protocolMax?: number;
-  readonly logLevel?: LogLevel;
-  readonly parentPid?: number;
-  readonly json: boolean;
+  readonly peer: ReadonlyMap<string, string>;
 }
 
-interface NodeFlags extends ServiceFlags {
-  readonly id: string;
-  readonly advertise?: string;
+interface NodeFlags
+  extends ServiceFlags,
+    Pick<NodeOptions, CommonName | SizeName | PaceName | 'advertise' | 'zone'> {
   readonly router: readonly string[];
   readonly join?: readonly string[];
-  readonly peer: ReadonlyMap<string, string>;
-  readonly zone?: string;
-  readonly valueBytesMax?: number;
-  readonly checkpointBytes?: number;
-  readonly walRetentionBytes?: number;
-  readonly walSegmentBytes?: number;
-  readonly scrubIntervalMs?: number;
-  readonly scrubBytesPerSecond?: number;
-  readonly tableCheckIntervalMs?: number;
-  readonly saltReadsPerSecond?: number;
 }
 
-interface RouterFlags extends ServiceFlags {
-  readonly id?: string;
-  readonly peer: ReadonlyMap<string, string>;
-  readonly initialNodes?: number;
-  readonly partitions?: number;
-  readonly replicationFactor?: number;
+interface RouterFlags extends ServiceFlags, Pick<RouterOptions, CommonName | ShapeName> {
   readonly ack?: Ack;
-}
-
-/** The fields of `record` that are set: optional options are left out, never undefined. */
-type Given<T> = { [K in keyof T]?: Exclude<T[K], undefined> };
-
-function given<T extends object>(record: T): Given<T> {
-  return Object.fromEntries(Object.entries(record).filter(([, value]) => value !== undefined)) as Given<T>;
 }
 
 function collectPeer(text: string, earlier: ReadonlyMap<string, string>): ReadonlyMap<string, string> {
@@ -121,8 +100,8 @@ function withService(command: Command, listen: string): Command {
   );
 }
 
-/** Adds the command `node`. `done` is told its exit status. */
-export function addNodeCommand(program: Command, done: (status: number) => void): void {
+/** Adds the command `node`. */
+export function addNodeCommand(program: Command, done: SetStatus): void {
   const command = program.command('node').description('run one storage node');
   withService(command, '127.0.0.1:0')
     .requiredOption('--id <id>', 'name of the node, unique in its cluster for ever', parseNodeId)
@@ -148,55 +127,21 @@ export function addNodeCommand(program: Command, done: (status: number) => void)
         '    --router 10.0.0.9:7400 --insecure\n' +
         '  ringkeep node --id n4 --data ./n4 --join ringkeep://127.0.0.1:7400\n',
     )
-    .action(async (flags: NodeFlags) => {
-      const routers = [...flags.router, ...(flags.join ?? [])];
+    .action(async ({ data, peer, router, join, ...flags }: NodeFlags) => {
+      const routers = [...router, ...(join ?? [])];
       if (routers.length === 0)
         command.error("error: option '--router <host:port>' or '--join <url>' is needed");
-      const { json, logLevel, parentPid } = flags;
-      const start = async (log: Parameters<Parameters<typeof runService>[0]['start']>[0]) => {
-        // Loaded only where it runs: `get` and its like start in half the time.
-        const { startNode } = await import('../../node/node.ts');
-        const node = await startNode({
-          id: flags.id,
-          dataDirectory: flags.data,
-          listen: flags.listen,
-          routers,
-          peers: flags.peer,
-          insecure: flags.insecure,
-          log,
-          ...given({
-            advertise: flags.advertise,
-            advertiseClient: flags.advertiseClient,
-            joins: flags.join === undefined ? undefined : true,
-            zone: flags.zone,
-            httpListen: flags.httpListen,
-            protocolMax: flags.protocolMax,
-            valueBytesMax: flags.valueBytesMax,
-            checkpointBytes: flags.checkpointBytes,
-            walRetentionBytes: flags.walRetentionBytes,
-            walSegmentBytes: flags.walSegmentBytes,
-            scrubIntervalMs: flags.scrubIntervalMs,
-            scrubBytesPerSecond: flags.scrubBytesPerSecond,
-            tableCheckIntervalMs: flags.tableCheckIntervalMs,
-            saltReadsPerSecond: flags.saltReadsPerSecond,
-          }),
-        });
-        return { service: node, id: node.id, address: node.address, http: node.httpAddress };
-      };
-      done(await runService({ kind: 'node', json, logLevel, parentPid, start }));
+      const options = { ...flags, dataDirectory: data, routers, peers: peer, ...(join && { joins: true }) };
+      // Loaded only where it runs: a router and the help do without it.
+      const start = async (log: Log) => (await import('../../node/node.ts')).startNode({ ...options, log });
+      done(await runService('node', flags, start));
     });
 }
 
-/** The option `--ack` of what forms a cluster. */
-export function newClusterAckOption(): Option {
-  const text = 'whose disks a write waits for in a new cluster, unless it names a level (default: quorum)';
-  return new Option('--ack <level>', text).choices(ACK_LEVELS);
-}
-
-/** Adds the command `router`. `done` is told its exit status. */
-export function addRouterCommand(program: Command, done: (status: number) => void): void {
-  const command = program.command('router').description('run a router, with the controller and the topology');
-  withService(command, '127.0.0.1:7400')
+/** Adds the command `router`. */
+export function addRouterCommand(program: Command, done: SetStatus): void {
+  withService(program.command('router'), '127.0.0.1:7400')
+    .description('run a router, with the controller and the topology')
     .option('--id <id>', 'name of the router', parseNodeId)
     .option('--initial-nodes <n>', 'form a new cluster once this many nodes are here', count(1, NODES_MAX))
     .option('--partitions <n>', 'partitions of a new cluster', count(1, PARTITIONS_MAX))
@@ -207,29 +152,10 @@ export function addRouterCommand(program: Command, done: (status: number) => voi
       '\nExample:\n  ringkeep router --data /var/lib/ringkeep-router --listen 10.0.0.9:7400 \\\n' +
         '    --initial-nodes 3 --insecure\n',
     )
-    .action(async (flags: RouterFlags) => {
-      const { json, logLevel, parentPid } = flags;
-      const start = async (log: Parameters<Parameters<typeof runService>[0]['start']>[0]) => {
-        const { startRouter } = await import('../../router/router.ts');
-        const router = await startRouter({
-          dataDirectory: flags.data,
-          listen: flags.listen,
-          insecure: flags.insecure,
-          peers: flags.peer,
-          log,
-          ...given({
-            id: flags.id,
-            advertiseClient: flags.advertiseClient,
-            httpListen: flags.httpListen,
-            protocolMax: flags.protocolMax,
-            initialNodes: flags.initialNodes,
-            partitions: flags.partitions,
-            replicationFactor: flags.replicationFactor,
-            ack: flags.ack && ACKS[flags.ack],
-          }),
-        });
-        return { service: router, id: router.id, address: router.address, http: router.httpAddress };
-      };
-      done(await runService({ kind: 'router', json, logLevel, parentPid, start }));
+    .action(async ({ data, peer, ack, ...flags }: RouterFlags) => {
+      const options = { ...flags, dataDirectory: data, peers: peer, ...(ack && { ack: ACKS[ack] }) };
+      const start = async (log: Log) =>
+        (await import('../../router/index.ts')).startRouter({ ...options, log });
+      done(await runService('router', flags, start));
     });
 }

@@ -9,31 +9,25 @@
 import { RingkeepError } from '../../common/errors.ts';
 import { DRAIN_MS } from '../../common/limits.ts';
 import { createLog, type Log, type LogLevel } from '../../common/log.ts';
-import { EXIT, note, print, printJson, showError, surviveClosedOutput } from '../shared/output.ts';
+import { asError, EXIT, given, note, printResult, showError, surviveClosedOutput } from '../shared/index.ts';
 
 /** A started node or router. */
-export interface Service {
+interface Service {
+  readonly id: string;
+  readonly address: string;
+  readonly httpAddress: string | null;
   /** Stops in good order, handing over for at most `graceMs`. */
   stop(graceMs: number): Promise<void>;
   /** Resolves when it has failed and the process must end. */
-  readonly failed?: Promise<Error>;
+  readonly failed: Promise<Error>;
 }
 
-/** What a service says when it is ready. */
-export interface Ready {
-  readonly service: Service;
-  readonly id: string;
-  readonly address: string;
-  readonly http: string | null;
-}
-
-export interface ServiceOptions {
-  readonly kind: 'node' | 'router';
+/** The options that concern the process, and not what runs in it. */
+export interface ProcessFlags {
   readonly json: boolean;
-  readonly logLevel: LogLevel | undefined;
-  /** Process that this one must not outlive; undefined: none. */
-  readonly parentPid: number | undefined;
-  readonly start: (log: Log) => Promise<Ready>;
+  readonly logLevel?: LogLevel;
+  /** Process that this one must not outlive. */
+  readonly parentPid?: number;
 }
 
 /** Closing files after the grace. */
@@ -64,93 +58,60 @@ function followParent(parentPid: number, log: Log, stop: (graceMs: number) => vo
 
 function endOnBugs(log: Log): void {
   const end = (error: unknown) => {
-    log.fatal('bug', { error: error instanceof Error ? error : new Error(String(error)) });
+    log.fatal('bug', { error: asError(error) });
     process.exit(EXIT.BUG);
   };
   process.on('uncaughtException', end);
   process.on('unhandledRejection', end);
 }
 
-class ServiceProcess {
-  readonly #options: ServiceOptions;
-  readonly #log: Log;
-  #service: Service | null = null;
-  #stopping = false;
-
-  constructor(options: ServiceOptions) {
-    this.#options = options;
-    this.#log = createLog({
-      process: options.kind,
-      ...(options.logLevel === undefined ? {} : { level: options.logLevel }),
-      // Standard output carries the ready line alone. Pipes and files are written synchronously here.
-      destination: { write: (line) => process.stderr.write(line) },
-    });
-  }
-
-  async run(): Promise<number> {
-    const { parentPid, json } = this.#options;
-    surviveClosedOutput();
-    endOnBugs(this.#log);
-    this.#listenToSignals(parentPid !== undefined);
-    if (parentPid !== undefined) followParent(parentPid, this.#log, (graceMs) => this.#stop(graceMs));
-    let ready: Ready;
-    try {
-      ready = await this.#options.start(this.#log);
-    } catch (error) {
-      return showError(error, json);
-    }
-    this.#service = ready.service;
-    await this.#sayReady(ready);
-    const failure = await (ready.service.failed ?? new Promise<Error>(() => {}));
-    const status = showError(failure, json);
-    // An operating error is for whoever started it to put right: starting it again would not help.
-    return failure instanceof RingkeepError ? status : EXIT.BUG;
-  }
-
-  async #sayReady(ready: Ready): Promise<void> {
-    const { id, address, http } = ready;
-    const { kind, json } = this.#options;
-    if (json) await printJson({ event: 'ready', id, address, http, pid: process.pid });
-    else
-      await print(`${kind} ${id} listens on ${address}${http === null ? '' : `, metrics on http://${http}`}`);
-  }
-
-  #listenToSignals(hasParent: boolean): void {
-    const onSignal = (signal: NodeJS.Signals) => this.#onSignal(signal);
-    process.on('SIGTERM', onSignal);
-    process.on('SIGHUP', onSignal);
-    process.on('SIGINT', (signal) => {
-      if (!hasParent) onSignal(signal);
-    });
-  }
-
-  #onSignal(signal: NodeJS.Signals): void {
-    if (this.#stopping) process.exit(EXIT.OK);
-    if (!this.#options.json) note(`${signal}: stopping; once more to stop at once`);
-    this.#stop(DRAIN_MS);
-  }
+/** Runs a service until it fails, and resolves with the exit status; a stop exits the process itself. Rejects as `start` does. */
+export async function runService(
+  kind: 'node' | 'router',
+  { json, logLevel, parentPid }: ProcessFlags,
+  start: (log: Log) => Promise<Service>,
+): Promise<number> {
+  // Standard output carries the ready line alone. Pipes and files are written synchronously here.
+  const destination = { write: (line: string) => process.stderr.write(line) };
+  const log = createLog({ process: kind, ...given({ level: logLevel }), destination });
+  let service: Service | null = null;
+  let isStopping = false;
 
   /** Stops within `graceMs`; a later call can only make it shorter. */
-  #stop(graceMs: number): void {
-    if (this.#service === null) process.exit(EXIT.OK);
+  const stop = (graceMs: number): void => {
+    if (service === null) process.exit(EXIT.OK);
     // Recovery copes with an end at any moment; being late is worse than being untidy.
     setTimeout(() => {
-      this.#log.warn('stop_too_slow', { graceMs });
+      log.warn('stop_too_slow', { graceMs });
       process.exit(EXIT.OK);
     }, graceMs + STOP_SLACK_MS).unref();
-    if (this.#stopping) return;
-    this.#stopping = true;
-    this.#service.stop(graceMs).then(
+    if (isStopping) return;
+    isStopping = true;
+    service.stop(graceMs).then(
       () => process.exit(EXIT.OK),
       (error: unknown) => {
-        this.#log.error('stop_failed', { error: error instanceof Error ? error : new Error(String(error)) });
+        log.error('stop_failed', { error: asError(error) });
         process.exit(EXIT.FAILED);
       },
     );
-  }
-}
+  };
+  const onSignal = (signal: NodeJS.Signals): void => {
+    if (signal === 'SIGINT' && parentPid !== undefined) return;
+    if (isStopping) process.exit(EXIT.OK);
+    if (!json) note(`${signal}: stopping; once more to stop at once`);
+    stop(DRAIN_MS);
+  };
 
-/** Runs a service until it is stopped or fails. Resolves with the exit status; a stop exits the process itself. */
-export function runService(options: ServiceOptions): Promise<number> {
-  return new ServiceProcess(options).run();
+  surviveClosedOutput();
+  endOnBugs(log);
+  process.on('SIGTERM', onSignal).on('SIGHUP', onSignal).on('SIGINT', onSignal);
+  if (parentPid !== undefined) followParent(parentPid, log, stop);
+  service = await start(log);
+  const { id, address, httpAddress: http } = service;
+  const text = `${kind} ${id} listens on ${address}${http === null ? '' : `, metrics on http://${http}`}`;
+  await printResult({ json }, { event: 'ready', id, address, http, pid: process.pid }, text);
+  const failure = await service.failed;
+  const status = showError(failure, json);
+  // An operating error is for whoever started it to put right: starting it again would not help.
+  return failure instanceof RingkeepError ? status : EXIT.BUG;
 }

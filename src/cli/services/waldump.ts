@@ -3,10 +3,8 @@ import { existsSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import type { Command } from 'commander';
 import { NodeDisk } from '../../common/disk/node-disk.ts';
-import { RingkeepError } from '../../common/errors.ts';
 import { type DumpLine, dumpWal } from '../../node/wal/dump.ts';
-import { count, withJson } from '../shared/connection.ts';
-import { answerByStatus, EXIT, print } from '../shared/output.ts';
+import { answerByStatus, count, EXIT, invalid, print, type SetStatus, withJson } from '../shared/index.ts';
 
 interface WaldumpFlags {
   readonly partition?: number;
@@ -47,22 +45,16 @@ function concerns(line: DumpLine, partition: number | undefined): boolean {
 }
 
 /** Finds the log in a node's data directory, or in the log's own directory. */
-function locate(directory: string): { readonly disk: NodeDisk; readonly wal: string } {
+function locate(directory: string): NodeDisk {
   const path = resolve(directory);
-  if (existsSync(join(path, WAL_NAME))) return { disk: new NodeDisk(path), wal: WAL_NAME };
-  if (basename(path) === WAL_NAME && existsSync(path)) {
-    return { disk: new NodeDisk(dirname(path)), wal: WAL_NAME };
-  }
-  throw new RingkeepError(
-    'INVALID_ARGUMENT',
-    `${directory} is not the data directory of a node, such as ringkeep-data/n1`,
-  );
+  if (existsSync(join(path, WAL_NAME))) return new NodeDisk(path);
+  if (basename(path) === WAL_NAME && existsSync(path)) return new NodeDisk(dirname(path));
+  throw invalid(`${directory} is not the data directory of a node, such as ringkeep-data/n1`);
 }
 
 /** Adds the command `waldump`. `done` is told its exit status: 1 if there are bytes that are no record. */
-export function addWaldumpCommand(program: Command, done: (status: number) => void): void {
-  const command = program.command('waldump').description("print a node's write-ahead log; changes nothing");
-  withJson(command)
+export function addWaldumpCommand(program: Command, done: SetStatus): void {
+  withJson(program.command('waldump').description("print a node's write-ahead log; changes nothing"))
     .argument('<dir>', 'data directory of a node')
     .option('--partition <n>', 'records of this partition only', count(0, PARTITION_CEILING))
     .addHelpText(
@@ -72,9 +64,8 @@ export function addWaldumpCommand(program: Command, done: (status: number) => vo
     )
     .hook('preAction', answerByStatus)
     .action(async (directory: string, flags: WaldumpFlags) => {
-      const { disk, wal } = locate(directory);
       let bad = false;
-      for (const line of dumpWal(disk, wal)) {
+      for (const line of dumpWal(locate(directory), WAL_NAME)) {
         if (line.kind === 'bad' || (line.kind === 'manifest' && line.problem !== null)) bad = true;
         if (concerns(line, flags.partition)) await print(flags.json ? JSON.stringify(line) : dumpText(line));
       }

@@ -1,73 +1,12 @@
-/**
- * What several commands share: the options that find a cluster, parsers of option values, a client that is always
- * closed, and the cluster's status over the administration call.
- */
-import { type Command, InvalidArgumentError, Option } from 'commander';
-import { type Ack, type ConnectOptions, connect, type RingkeepClient } from '../../client/index.ts';
+/** How a command reaches its cluster: by a client that is always closed, or by the calls of administration. */
+import { type ConnectOptions, connect, type Keyspace, type RingkeepClient } from '../../client/index.ts';
 import { assert, RingkeepError } from '../../common/errors.ts';
-import { REQUEST_TIMEOUT_MS, REQUEST_TIMEOUT_MS_MAX } from '../../common/limits.ts';
 import { formatAddress, grpcConnector, parseClusterUrl } from '../../wire/dial/index.ts';
 import { describe, makeHello, type StatusReply } from '../../wire/protocol/index.ts';
-
-/** Where a cluster is looked for when nothing says otherwise. */
-export const URL_DEFAULT = 'ringkeep://127.0.0.1:7400';
+import type { ClusterOptions, KeyspaceFlags } from './options.ts';
 
 /** A cluster that cannot be reached at all is reported after this, though a request may take longer. */
 export const REACH_MS = 3_000;
-
-/** Levels of acknowledgement, as options name them. */
-export const ACK_LEVELS: readonly Ack[] = ['leader', 'quorum', 'all'];
-
-/** Options of every command that talks to a cluster. */
-export interface ClusterOptions {
-  readonly url: string;
-  readonly timeout: number;
-  readonly json: boolean;
-}
-
-/** Returns a parser of whole numbers in [min, max]. */
-export function count(min: number, max: number): (text: string) => number {
-  return (text) => {
-    const value = Number(text);
-    if (!/^\d+$/.test(text) || value < min || value > max) {
-      throw new InvalidArgumentError(`It must be a whole number from ${min} to ${max}.`);
-    }
-    return value;
-  };
-}
-
-/** Collects the values of an option that may be given several times. */
-export function collect(text: string, earlier: readonly string[]): readonly string[] {
-  return [...earlier, text];
-}
-
-/** Adds `--json`. */
-export function withJson(command: Command): Command {
-  return command.option('--json', 'print JSON', false);
-}
-
-/** Adds `--url`, which finds the cluster. */
-export function withUrl(command: Command): Command {
-  const url = new Option('--url <url>', 'the cluster, ringkeep://HOST:PORT[,HOST:PORT]');
-  return command.addOption(url.env('RINGKEEP_URL').default(URL_DEFAULT));
-}
-
-/** Adds the options that find the cluster, and `--json`. */
-export function withCluster(command: Command, timeoutMs: number = REQUEST_TIMEOUT_MS): Command {
-  return withJson(
-    withUrl(command).option(
-      '--timeout <ms>',
-      'how long one request may take, with its retries',
-      count(1, REQUEST_TIMEOUT_MS_MAX),
-      timeoutMs,
-    ),
-  );
-}
-
-/** The option `--keyspace`; empty is the default keyspace. */
-export function withKeyspace(command: Command): Command {
-  return command.option('--keyspace <name>', 'named keyspace instead of the default one', '');
-}
 
 /** Returns what was met at the address itself: the innermost error, without codes in front. */
 function reasonOf(error: RingkeepError): string {
@@ -116,6 +55,23 @@ export async function withClient<T>(
   }
 }
 
+/** The operations that the default keyspace and named ones share. */
+export type KeyOperations = Pick<Keyspace, keyof Keyspace & keyof RingkeepClient>;
+
+/** As `withClient`, in the keyspace that the command names. */
+export function inKeyspace<T>(
+  flags: KeyspaceFlags,
+  use: (keys: KeyOperations, client: RingkeepClient) => Promise<T>,
+  more?: Partial<ConnectOptions>,
+): Promise<T> {
+  const { keyspace } = flags;
+  return withClient(
+    flags,
+    (client) => use(keyspace === '' ? client : client.keyspace(keyspace), client),
+    more,
+  );
+}
+
 /** Asks one address for the cluster's status. Rejects with RingkeepError. */
 export function statusAt(address: string, timeoutMs: number): Promise<StatusReply> {
   return grpcConnector.adminStatus(address, makeHello({ role: 'client' }), timeoutMs);
@@ -142,4 +98,9 @@ export async function atCluster<T>(
 /** Asks the cluster's addresses, one after the other, for its status. Rejects with the last RingkeepError. */
 export function clusterStatus(options: ClusterOptions): Promise<StatusReply> {
   return atCluster(options, statusAt);
+}
+
+/** Returns the figures in a status. Any may be missing: the process may be of another kind, or older. */
+export function figuresIn<Figures>({ json }: StatusReply): Partial<Figures> {
+  return json === '' ? {} : JSON.parse(json);
 }

@@ -1,8 +1,8 @@
 /**
- * Checks of the files that a command line names, before work is spent that a wrong name would lose. The errors keep the system's codes.
- * Nothing is opened: a name may be that of a pipe.
+ * Files that commands read and write. Those that a command line names are checked before work is spent that a wrong name would lose,
+ * and without being opened: a name may be that of a pipe. The errors keep the system's codes.
  */
-import { accessSync, constants, existsSync, statSync } from 'node:fs';
+import { accessSync, constants, existsSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 
 function refuse(code: string, text: string): never {
@@ -24,4 +24,20 @@ export function requireWritable(path: string | undefined): void {
   const exists = existsSync(path);
   if (exists) requireFile(path);
   accessSync(exists ? path : folder, constants.W_OK);
+}
+
+/** Returns what `read` does; null if its file is not there. */
+export function unlessAbsent<T>(read: () => T): T | null {
+  try {
+    return read();
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null;
+    throw error;
+  }
+}
+
+/** Writes a file of text and a line end, whole or not at all. */
+export function replaceFile(path: string, text: string, options = { flush: true }): void {
+  writeFileSync(`${path}.tmp`, `${text}\n`, options);
+  renameSync(`${path}.tmp`, path);
 }

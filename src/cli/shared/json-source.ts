@@ -1,7 +1,22 @@
 /**
- * JSON as it is written. `JSON.parse` rounds numbers, so what is stored is cut from the text instead. All texts here are valid JSON.
+ * JSON as it is written. `JSON.parse` rounds numbers, so what is stored is cut from the text instead. Apart from
+ * `parseJson` and `isJson`, the functions take valid JSON only.
  */
-import { RingkeepError } from '../../common/errors.ts';
+import { invalid } from './wording.ts';
+
+/** Returns the value of a text; undefined if it is not JSON. */
+export function parseJson(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+}
+
+/** Whether text is one JSON value. */
+export function isJson(text: string): boolean {
+  return parseJson(text) !== undefined;
+}
 
 /** Returns where the string ends that begins at `from`: behind its closing quote. */
 function endOfString(text: string, from: number): number {
@@ -64,7 +79,7 @@ function isBig(digits: string): boolean {
     if (String(number) === digits) return false;
   }
   const text = `the number ${digits.slice(0, 40)} does not fit into 64 bits; only text and the codec json keep it`;
-  throw new RingkeepError('INVALID_ARGUMENT', text);
+  throw invalid(text);
 }
 
 /**
@@ -80,8 +95,6 @@ export function parseExact(text: string, revive = (part: unknown) => part): unkn
       typeof part === 'string' && part.startsWith(big) ? BigInt(part.slice(big.length)) : revive(part),
     );
   } catch (error) {
-    throw error instanceof RangeError
-      ? new RingkeepError('INVALID_ARGUMENT', 'the JSON is nested too deeply')
-      : error;
+    throw error instanceof RangeError ? invalid('the JSON is nested too deeply') : error;
   }
 }

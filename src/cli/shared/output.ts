@@ -4,7 +4,13 @@
  * INVARIANT: a reader that goes away (`| head`) ends a command quietly, and does not end a service.
  */
 import { DiskError } from '../../common/disk/disk.ts';
-import { AssertionError, type ErrorCode, FailStop, type Outcome, RingkeepError } from '../../common/errors.ts';
+import {
+  AssertionError,
+  type ErrorCode,
+  FailStop,
+  type Outcome,
+  RingkeepError,
+} from '../../common/errors.ts';
 import { describe } from '../../wire/protocol/index.ts';
 
 /**
@@ -51,6 +57,11 @@ export function print(text: string): Promise<void> {
 /** Prints a value as one line of JSON. */
 export function printJson(value: object): Promise<void> {
   return write(`${JSON.stringify(value)}\n`);
+}
+
+/** Prints what came of a command: `value` with `--json`, else `text`. */
+export function printResult(flags: { readonly json: boolean }, value: object, text: string): Promise<void> {
+  return flags.json ? printJson(value) : print(text);
 }
 
 /** Returns rows, the head first, with their columns under each other. */
@@ -120,4 +131,17 @@ export function showError(error: unknown, json: boolean): number {
   }
   note(json ? JSON.stringify({ error: shown }) : `error: ${shown.code} ${shown.message}`);
   return errorStatus;
+}
+
+/** Returns whether somebody sees a question, and can answer it: a script is never left waiting. */
+export function isPersonThere(): boolean {
+  return Boolean(process.stdin.isTTY && process.stderr.isTTY);
+}
+
+/** Asks on stderr, and resolves with whether the answer is yes. */
+export async function confirm(question: string): Promise<boolean> {
+  const { createInterface } = await import('node:readline');
+  process.stderr.write(`${question} [y/N] `);
+  for await (const line of createInterface(process.stdin)) return /^y(es)?$/i.test(line.trim());
+  return false;
 }

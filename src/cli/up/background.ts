@@ -6,7 +6,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { RingkeepError } from '../../common/errors.ts';
-import { EXIT, print } from '../shared/output.ts';
+import { EXIT, print } from '../shared/index.ts';
 import { PROGRAM } from './child.ts';
 
 /** The signals at which `up` stops. */

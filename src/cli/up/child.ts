@@ -1,11 +1,12 @@
 /**
  * One child process of `up`: a node or a router, its log file, its ready line, and why it ended. Restarting is the
- * supervisor's. The child's stdin is what ties it to this process: see ../service.ts.
+ * supervisor's. The child's stdin is what ties it to this process: see ../services/process.ts.
  */
-import { type ChildProcess, spawn } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { RingkeepError } from '../../common/errors.ts';
 import { isErrorCode } from '../../wire/protocol/index.ts';
+import { parseJson } from '../shared/index.ts';
 import type { RotatingFile } from './rotating-file.ts';
 
 /** The file that starts the command line. */
@@ -29,14 +30,13 @@ export interface ChildEnd {
   readonly error: RingkeepError | null;
 }
 
+/** A process that was started. */
 export interface Child {
   readonly pid: number;
   /** Resolves when it is ready; never, if it ends before. */
   readonly ready: Promise<ReadyLine>;
   /** Resolves once it is gone and everything it wrote has been read. Never rejects. */
   readonly ended: Promise<ChildEnd>;
-  /** The error a running child cannot get over by itself: it was refused by the cluster it tried to join. */
-  readonly refused: Promise<RingkeepError>;
   /** Asks it to stop within `graceMs`. */
   stop(graceMs: number): void;
   kill(): void;
@@ -67,13 +67,8 @@ interface LogLine {
   readonly error?: WrittenError;
 }
 
-function parse<T>(line: string): T | null {
-  if (!line.startsWith('{')) return null;
-  try {
-    return JSON.parse(line) as T;
-  } catch {
-    return null;
-  }
+function parse<T>(line: string): T | undefined {
+  return line.startsWith('{') ? (parseJson(line) as T | undefined) : undefined;
 }
 
 function toError(name: string, written: WrittenError): RingkeepError | null {
@@ -84,70 +79,44 @@ function toError(name: string, written: WrittenError): RingkeepError | null {
   return new RingkeepError(code, `${name}: ${text}`);
 }
 
-/** What a child's stderr tells about its end. */
-class LastWords {
-  readonly #name: string;
-  readonly #onRefused: (error: RingkeepError) => void;
-  error: RingkeepError | null = null;
-  text = '';
-
-  constructor(name: string, onRefused: (error: RingkeepError) => void) {
-    this.#name = name;
-    this.#onRefused = onRefused;
-  }
-
-  read(line: string): void {
-    const parsed = parse<LogLine>(line);
-    if (parsed === null) {
-      // A crash of the JavaScript engine itself speaks plain text.
-      if (line.trim() !== '') this.text = line.trim();
-      return;
-    }
-    if (parsed.error === undefined || parsed.error === null) return;
-    if (parsed.event === undefined) this.error = toError(this.#name, parsed.error);
-    if (parsed.event === undefined || parsed.level === 'fatal') {
-      if (typeof parsed.error.message === 'string') this.text = parsed.error.message.split('\n')[0] ?? '';
-    }
-    if (parsed.event === 'controller_refused') {
-      const refused = toError(this.#name, parsed.error);
-      if (refused !== null) this.#onRefused(refused);
-    }
-  }
-}
-
 function reasonOf(code: number | null, signal: NodeJS.Signals | null, text: string): string {
   if (signal !== null) return `ended by ${signal}`;
   const status = `ended with status ${code ?? 'unknown'}`;
   return text === '' ? status : `${status}: ${text}`;
 }
 
-function whenEnded(child: ChildProcess, words: LastWords, log: RotatingFile): Promise<ChildEnd> {
-  return new Promise((resolve) => {
-    child.on('error', (error) => {
-      // Without a pid it never ran and `close` may not come.
-      if (child.pid === undefined) resolve({ reason: `cannot be started: ${error.message}`, error: null });
-    });
-    child.on('close', (code, signal) => {
-      log.close();
-      resolve({ reason: reasonOf(code, signal, words.text), error: words.error });
-    });
-  });
-}
-
-/** Starts `ringkeep ARGS` as a child, with the flags of Node that this process has, whose stderr goes to `log`. */
-export function startChild(name: string, args: readonly string[], log: RotatingFile): Child {
+/**
+ * Starts `ringkeep ARGS` as a child, with the flags of Node that this process has, whose stderr goes to `log`. `onRefused` is told
+ * the first time that the cluster which it tries to join refuses it.
+ */
+export function startChild(
+  name: string,
+  args: readonly string[],
+  log: RotatingFile,
+  onRefused: (error: RingkeepError) => void,
+): Child {
   const own = ['--json', '--parent-pid', `${process.pid}`];
   const child = spawn(process.execPath, [...process.execArgv, PROGRAM, ...args, ...own], {
     stdio: ['pipe', 'pipe', 'pipe'],
     env: { ...process.env, UV_THREADPOOL_SIZE: process.env.UV_THREADPOOL_SIZE ?? '8' },
   });
-  let refuse: (error: RingkeepError) => void = () => {};
-  const refused = new Promise<RingkeepError>((resolve) => {
-    refuse = resolve;
-  });
-  const words = new LastWords(name, (error) => refuse(error));
+  let lastError: RingkeepError | null = null;
+  let lastText = '';
+  let refusal: RingkeepError | null = null;
   child.stderr.on('data', (chunk: Buffer) => log.write(chunk));
-  eachLine(child.stderr, (line) => words.read(line));
+  eachLine(child.stderr, (line) => {
+    const parsed = parse<LogLine>(line);
+    // A crash of the JavaScript engine itself speaks plain text.
+    if (parsed === undefined) lastText = line.trim() || lastText;
+    const { event, level, error } = parsed ?? {};
+    if (error === undefined || error === null) return;
+    if (event === undefined) lastError = toError(name, error);
+    if ((event === undefined || level === 'fatal') && typeof error.message === 'string')
+      lastText = error.message.split('\n')[0]!;
+    if (event !== 'controller_refused' || refusal !== null) return;
+    refusal = toError(name, error);
+    if (refusal !== null) onRefused(refusal);
+  });
   // The other end may be gone; its end is reported by `close`.
   child.stdin.on('error', () => {});
   const ready = new Promise<ReadyLine>((resolve) => {
@@ -156,11 +125,20 @@ export function startChild(name: string, args: readonly string[], log: RotatingF
       if (event?.event === 'ready') resolve(event);
     });
   });
+  const ended = new Promise<ChildEnd>((resolve) => {
+    child.on('error', (error) => {
+      // Without a pid it never ran and `close` may not come.
+      if (child.pid === undefined) resolve({ reason: `cannot be started: ${error.message}`, error: null });
+    });
+    child.on('close', (code, signal) => {
+      log.close();
+      resolve({ reason: reasonOf(code, signal, lastText), error: lastError });
+    });
+  });
   return {
     pid: child.pid ?? 0,
     ready,
-    ended: whenEnded(child, words, log),
-    refused,
+    ended,
     stop: (graceMs) => child.stdin.write(`stop ${graceMs}\n`),
     kill: () => child.kill('SIGKILL'),
   };

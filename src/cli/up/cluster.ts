@@ -10,13 +10,13 @@ import { RingkeepError } from '../../common/errors.ts';
 import type { LogLevel } from '../../common/log.ts';
 import type { Topology } from '../../common/topology.ts';
 import { describe } from '../../wire/protocol/index.ts';
-import { statusAt } from '../shared/connection.ts';
-import { obstaclesIn } from '../admin/status.ts';
+import { unavailableIn } from '../admin/status.ts';
+import { asError, statusAt } from '../shared/index.ts';
 import type { ReadyLine } from './child.ts';
 import type { Layout } from './layout.ts';
 import { commandFor } from './place.ts';
 import { attachedBoots, lacksQuorum, whatIsMissing } from './readiness.ts';
-import { ANY_ADDRESS, type ProcessReporter, type ProcessSpec, Supervised } from './supervised.ts';
+import { ANY_ADDRESS, type ProcessReporter, Supervised } from './supervised.ts';
 
 export interface ClusterFlags {
   /** Port of the router; 0 takes a free one. */
@@ -66,10 +66,17 @@ const ROUTER_GRACE_MS = 300;
 const NODES_STOP_MS = 4_000;
 const ROUTER_STOP_MS = 2_000;
 
-function textOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
+/** Asks processes to stop, kills those that are late, and resolves when all are gone. */
+async function stopAll(processes: readonly Supervised[], graceMs: number, killMs: number): Promise<void> {
+  for (const process of processes) process.stop(graceMs);
+  const late = setTimeout(() => {
+    for (const process of processes) process.kill();
+  }, killMs);
+  await Promise.all(processes.map((process) => process.ended()));
+  clearTimeout(late);
 }
 
+/** See the head of this file. */
 export class Cluster {
   readonly #layout: Layout;
   readonly #flags: ClusterFlags;
@@ -79,31 +86,28 @@ export class Cluster {
   #stopping: Promise<void> | null = null;
   #scaling: NodeJS.Timeout | undefined;
   #started = false;
-  /** The router's. */
-  #address = '';
+  #url = '';
 
   constructor(layout: Layout, flags: ClusterFlags, reporter: ProcessReporter) {
     this.#layout = layout;
     this.#flags = flags;
     this.#reporter = reporter;
-    this.#router = new Supervised(this.#routerSpec(), reporter);
+    this.#router = this.#newRouter();
   }
 
   /** Starts everything; resolves when the cluster takes writes. Rejects with what prevents it; then call `stop`. */
   async start(): Promise<ReadyCluster> {
     const router = await this.#router.start();
-    this.#address = router.address;
+    this.#url = `ringkeep://${router.address}`;
     if (this.#stopping !== null) throw new RingkeepError('SHUTTING_DOWN', 'stopped while starting');
     this.#layout.save({ ...this.#layout.addresses, router: router.address }, true);
-    this.#nodes = this.#layout
-      .nodeNames()
-      .map((name) => new Supervised(this.#nodeSpec(name, router.address), this.#reporter));
+    this.#nodes = this.#layout.nodeNames().map((name) => this.#newNode(name, '--router', router.address));
     const { topology, away } = await this.#startNodes();
     this.#started = true;
     this.#layout.save(this.#addresses(), true);
     this.#watch();
     return {
-      url: `ringkeep://${router.address}`,
+      url: this.#url,
       clusterId: topology?.clusterId ?? '',
       nodes: this.#nodes.filter((node) => !away.includes(node)).map((node) => this.#shown(node)),
       absent: away.map(({ spec, failure }) => ({
@@ -117,27 +121,26 @@ export class Cluster {
   async #startNodes(): Promise<Look> {
     if (this.#layout.existed) {
       for (const node of this.#nodes) {
-        node.insist((ready) => {
+        node.startWithRetries((ready) => {
           if (this.#started) this.#reporter.joined(node.spec.name, ready);
         });
       }
       return this.#whenWritable();
     }
-    const refused = Promise.race(this.#nodes.map((node) => node.refused));
-    await this.#unless(refused, Promise.all(this.#nodes.map((node) => node.start())));
-    return this.#unless(refused, this.#whenWritable());
+    const refused = Promise.race(this.#nodes.map((node) => node.refused)).then((error) =>
+      Promise.reject(error),
+    );
+    await Promise.race([Promise.all(this.#nodes.map((node) => node.start())), refused]);
+    return Promise.race([this.#whenWritable(), refused]);
   }
 
   /** Does what `ringkeep scale` asks for, one thing after the other. */
   #watch(): void {
-    const look = (): void => {
-      const nodes = this.#layout.takeWanted();
-      const done = nodes === null ? Promise.resolve() : this.#scale(nodes);
-      void done.then(() => {
-        if (this.#stopping === null) this.#scaling = setTimeout(look, SCALE_POLL_MS);
-      });
-    };
-    look();
+    const nodes = this.#layout.takeWanted();
+    const done = nodes === null ? Promise.resolve() : this.#scale(nodes);
+    void done.then(() => {
+      if (this.#stopping === null) this.#scaling = setTimeout(() => this.#watch(), SCALE_POLL_MS);
+    });
   }
 
   /** Starts the nodes that are missing, or ends those that are too many: nothing is left on them. Never rejects. */
@@ -151,23 +154,20 @@ export class Cluster {
         this.#layout.save(this.#addresses(), true);
       } catch (error) {
         this.#layout.shape = shape;
-        for (const name of names.slice(shape.nodes)) this.#reporter.failed(name, textOf(error));
+        for (const name of names.slice(shape.nodes)) this.#reporter.failed(name, asError(error).message);
         return;
       }
     }
-    const more = names
-      .slice(shape.nodes)
-      .map((name) => new Supervised(this.#nodeSpec(name, this.#address, true), this.#reporter));
+    const more = names.slice(shape.nodes).map((name) => this.#newNode(name, '--join', this.#url));
     const fewer = this.#nodes.filter(({ spec }) => !names.includes(spec.name));
     this.#nodes = [...this.#nodes.filter((node) => !fewer.includes(node)), ...more];
-    for (const node of fewer) node.stop(NODE_GRACE_MS);
-    await this.#endWithin(fewer, NODES_STOP_MS);
+    await stopAll(fewer, NODE_GRACE_MS, NODES_STOP_MS);
     for (const { spec } of fewer) this.#reporter.left(spec.name);
     const add = async (node: Supervised): Promise<void> => {
       try {
         this.#reporter.joined(node.spec.name, await node.start());
       } catch (error) {
-        this.#reporter.failed(node.spec.name, textOf(error));
+        this.#reporter.failed(node.spec.name, asError(error).message);
       }
     };
     await Promise.all(more.map(add));
@@ -194,92 +194,52 @@ export class Cluster {
     clearTimeout(this.#scaling);
     // A signal to the whole process group may end it before its turn.
     this.#router.leave();
-    for (const node of this.#nodes) node.stop(NODE_GRACE_MS);
-    await this.#endWithin(this.#nodes, NODES_STOP_MS);
-    this.#router.stop(ROUTER_GRACE_MS);
-    await this.#endWithin([this.#router], ROUTER_STOP_MS);
+    await stopAll(this.#nodes, NODE_GRACE_MS, NODES_STOP_MS);
+    await stopAll([this.#router], ROUTER_GRACE_MS, ROUTER_STOP_MS);
   }
 
-  async #endWithin(processes: readonly Supervised[], ms: number): Promise<void> {
-    const late = setTimeout(() => {
-      for (const process of processes) process.kill();
-    }, ms);
-    await Promise.all(processes.map((process) => process.ended()));
-    clearTimeout(late);
+  #newRouter(): Supervised {
+    const { nodes, partitions, replicationFactor } = this.#layout.shape;
+    const { port, ack } = this.#flags;
+    const shape = ['--initial-nodes', `${nodes}`, '--partitions', `${partitions}`];
+    const writes = ['--replication-factor', `${replicationFactor}`, ...(ack ? ['--ack', ack] : [])];
+    return this.#supervise('router', `127.0.0.1:${port}`, ['router'], [...shape, ...writes]);
   }
 
-  #routerSpec(): ProcessSpec {
-    const { shape } = this.#layout;
-    const data = this.#layout.dataOf('router');
-    const args = (listen: string) => [
-      ...['router', '--data', data, '--listen', listen, '--http-listen', ANY_ADDRESS],
-      ...['--initial-nodes', `${shape.nodes}`, '--partitions', `${shape.partitions}`],
-      ...['--replication-factor', `${shape.replicationFactor}`],
-      ...(this.#flags.ack === undefined ? [] : ['--ack', this.#flags.ack]),
-      ...this.#logArgs(),
-    ];
-    return {
-      name: 'router',
-      kind: 'router',
-      listen: `127.0.0.1:${this.#flags.port}`,
-      portMayChange: false,
-      logPath: this.#layout.logOf('router'),
-      dataDirectory: data,
-      args,
-    };
+  #newNode(name: string, how: '--router' | '--join', router: string): Supervised {
+    const listen = this.#layout.addresses[name] ?? ANY_ADDRESS;
+    const { nodeArgs = [] } = this.#flags;
+    return this.#supervise(name, listen, ['node', '--id', name], [how, router, ...nodeArgs]);
   }
 
-  #nodeSpec(name: string, router: string, joins = false): ProcessSpec {
-    const data = this.#layout.dataOf(name);
-    const args = (listen: string) => [
-      ...['node', '--id', name, '--data', data, '--listen', listen, '--http-listen', ANY_ADDRESS],
-      ...(joins ? ['--join', `ringkeep://${router}`] : ['--router', router]),
-      ...(this.#flags.nodeArgs ?? []),
-      ...this.#logArgs(),
-    ];
-    return {
-      name,
-      kind: 'node',
-      listen: this.#layout.addresses[name] ?? ANY_ADDRESS,
-      portMayChange: true,
-      logPath: this.#layout.logOf(name),
-      dataDirectory: data,
-      args,
-    };
-  }
-
-  #logArgs(): string[] {
+  #supervise(name: string, listen: string, command: string[], options: string[]): Supervised {
     const { logLevel } = this.#flags;
-    return logLevel === undefined ? [] : ['--log-level', logLevel];
+    const dataDirectory = this.#layout.dataOf(name);
+    const args = (address: string) => [
+      ...command,
+      ...['--data', dataDirectory, '--listen', address, '--http-listen', ANY_ADDRESS],
+      ...options,
+      ...(logLevel === undefined ? [] : ['--log-level', logLevel]),
+    ];
+    const logPath = this.#layout.logOf(name);
+    const portMayChange = name !== 'router';
+    return new Supervised({ name, listen, portMayChange, logPath, dataDirectory, args }, this.#reporter);
   }
 
   #addresses(): Record<string, string> {
-    const addresses: Record<string, string> = {};
-    for (const { spec, running } of [this.#router, ...this.#nodes]) {
-      addresses[spec.name] = running?.address ?? spec.listen;
-    }
-    return addresses;
+    const all = [this.#router, ...this.#nodes];
+    return Object.fromEntries(all.map(({ spec, running }) => [spec.name, running?.address ?? spec.listen]));
   }
 
-  #shown(process: Supervised): RunningProcess {
-    const { spec, running } = process;
+  #shown({ spec, running }: Supervised): RunningProcess {
     if (running === null)
       throw new RingkeepError('NOT_READY', `${spec.name} ended while the cluster started`);
     const { address, http, pid } = running;
     return { id: spec.name, address, http, pid, data: spec.dataDirectory };
   }
 
-  async #unless<T>(refused: Promise<RingkeepError>, goal: Promise<T>): Promise<T> {
-    return Promise.race([
-      goal,
-      refused.then((error) => {
-        throw error;
-      }),
-    ]);
-  }
-
   /** Throws why nodes have failed, if there is no quorum without them. `settled`: the others have had their time to attach. */
-  #requireHope(topology: Topology | null, away: readonly Supervised[], settled: boolean): void {
+  #requireQuorum(topology: Topology | null, away: readonly Supervised[], settled: boolean): void {
     const failures = away.flatMap(({ failure }) => failure ?? []);
     const [first] = failures;
     if (first === undefined) return;
@@ -306,7 +266,7 @@ export class Cluster {
         if (waited || away.every(({ failure }) => failure !== null)) return look;
       } else {
         unledAt = now;
-        this.#requireHope(topology, away, now > startingAt + STRAGGLER_MS);
+        this.#requireQuorum(topology, away, now > startingAt + STRAGGLER_MS);
       }
       if (this.#stopping !== null) throw new RingkeepError('SHUTTING_DOWN', 'stopped while starting');
       if (now > until) {
@@ -331,7 +291,7 @@ export class Cluster {
       const boots = attachedBoots(topology, pids);
       const away = this.#nodes.filter(({ spec }) => !boots.has(spec.name));
       if (this.#layout.existed) for (const { spec } of away) pids.delete(spec.name);
-      return { topology, away, missing: whatIsMissing(topology, pids, obstaclesIn(status).reasons) };
+      return { topology, away, missing: whatIsMissing(topology, pids, unavailableIn(status)) };
     } catch (error) {
       if (!(error instanceof RingkeepError)) throw error;
       return { topology: null, away: this.#nodes, missing: error.message };

@@ -9,20 +9,23 @@ import { RingkeepError } from '../../common/errors.ts';
 import { PARTITIONS_MAX, REPLICATION_FACTOR_MAX } from '../../common/limits.ts';
 import { LOG_LEVELS, type LogLevel } from '../../common/log.ts';
 import { describe } from '../../wire/protocol/index.ts';
-import { count, withJson } from '../shared/connection.ts';
-import { EXIT, surviveClosedOutput } from '../shared/output.ts';
-import { newClusterAckOption } from '../services/commands.ts';
+import {
+  asError,
+  count,
+  EXIT,
+  newClusterAckOption,
+  type SetStatus,
+  surviveClosedOutput,
+  withJson,
+} from '../shared/index.ts';
 import { STOP_SIGNALS, startInBackground } from './background.ts';
 import { Cluster } from './cluster.ts';
-import { type Layout, openLayout } from './layout.ts';
+import { type Layout, NODES_MAX, openLayout, type WantedShape } from './layout.ts';
 import { DATA_DEFAULT, shortPath } from './place.ts';
 import { Report } from './report.ts';
-import { Vigil } from './watchdog.ts';
+import { Watchdog } from './watchdog.ts';
 
-interface UpFlags {
-  readonly nodes?: number;
-  readonly replicationFactor?: number;
-  readonly partitions?: number;
+interface UpFlags extends WantedShape {
   readonly ack?: Ack;
   readonly data?: string;
   readonly ephemeral: boolean;
@@ -35,7 +38,6 @@ interface UpFlags {
   readonly json: boolean;
 }
 
-const NODES_MAX = 64;
 const START_MS = 120_000;
 /** The last resort, should ending in good order hang: the children end by themselves when this process is gone. */
 const STOP_MS_MAX = 7_500;
@@ -66,11 +68,11 @@ async function run(layout: Layout, flags: UpFlags): Promise<void> {
   if (layout.existed && ack !== undefined)
     report.note('--ack is ignored: it is for a new cluster; `ringkeep ack LEVEL` changes this one');
   const cluster = new Cluster(layout, { port, logLevel, startMs: startTimeout, ack }, report);
-  const vigil = new Vigil(layout, {
+  const watchdog = new Watchdog(layout, {
     warn: (text) => report.warn(text),
     restart: (name) => cluster.restart(name),
   });
-  const asked = vigil.keep().then(() => 'ringkeep down');
+  const asked = watchdog.keep().then(() => 'ringkeep down');
   // An orderly end would write into what may be a new cluster's directory by now.
   asked.catch(() => cluster.kill());
   const told = Promise.race([whenTold(() => cluster.kill()), asked]);
@@ -79,19 +81,19 @@ async function run(layout: Layout, flags: UpFlags): Promise<void> {
     for (const text of layout.warnings) report.warn(text);
     const started = await Promise.race([cluster.start(), told]);
     if (typeof started === 'object') {
-      vigil.started = true;
+      watchdog.started = true;
       await report.ready(started);
     }
     const by = await told;
     report.log.info('stopping', { by });
-    if (vigil.started)
+    if (watchdog.started)
       report.note(`${by}: stopping${by.startsWith('SIG') ? '; once more to stop at once' : ''}`);
   } catch (error) {
     layout.restoreLogs();
-    report.log.error('stopping', { reason: error instanceof Error ? error.message : String(error) });
+    report.log.error('stopping', { reason: asError(error).message });
     throw withAdvice(error);
   } finally {
-    vigil.end();
+    watchdog.end();
     setTimeout(() => process.exit(EXIT.FAILED), STOP_MS_MAX).unref();
     await cluster.stop();
   }
@@ -106,8 +108,8 @@ function typedOptions(command: Command): string[] {
   });
 }
 
-/** Adds the command `up`. `done` is told its exit status. */
-export function addUpCommand(program: Command, done: (status: number) => void): void {
+/** Adds the command `up`. */
+export function addUpCommand(program: Command, done: SetStatus): void {
   const logLevel = new Option('--log-level <level>', 'what the processes log').choices(LOG_LEVELS);
   const command = program.command('up').description('run a cluster on this machine');
   withJson(command)
@@ -136,17 +138,7 @@ export function addUpCommand(program: Command, done: (status: number) => void): 
       }
       if (flags.background) return done(await startInBackground(typedOptions(command)));
       surviveClosedOutput();
-      const { nodes, replicationFactor, partitions } = flags;
-      const layout = await openLayout(flags.ephemeral ? null : (flags.data ?? DATA_DEFAULT), {
-        ...(nodes === undefined ? {} : { nodes }),
-        ...(replicationFactor === undefined ? {} : { replicationFactor }),
-        ...(partitions === undefined ? {} : { partitions }),
-      });
-      try {
-        await run(layout, flags);
-      } finally {
-        await layout.close();
-      }
-      done(EXIT.OK);
+      const layout = await openLayout(flags.ephemeral ? null : (flags.data ?? DATA_DEFAULT), flags);
+      await run(layout, flags).finally(() => layout.close());
     });
 }

@@ -7,7 +7,7 @@ import { crc32c } from '../../common/crc32c.ts';
 import { stopUp } from './down.ts';
 import { type Layout, openLayout } from './layout.ts';
 import { commandFor, findCluster } from './place.ts';
-import { Vigil } from './watchdog.ts';
+import { Watchdog } from './watchdog.ts';
 
 let root: string;
 let data: string;
@@ -109,9 +109,9 @@ describe('between two runs', () => {
 describe('while it runs', () => {
   function look(times: number): string[] {
     const restarted: string[] = [];
-    const vigil = new Vigil(layout, { warn: () => {}, restart: (name) => restarted.push(name) });
-    vigil.started = true;
-    for (let n = 0; n < times; n++) vigil.look();
+    const watchdog = new Watchdog(layout, { warn: () => {}, restart: (name) => restarted.push(name) });
+    watchdog.started = true;
+    for (let n = 0; n < times; n++) watchdog.look();
     return restarted;
   }
 

@@ -6,8 +6,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { RingkeepError } from '../../common/errors.ts';
-import { count, withJson } from '../shared/connection.ts';
-import { EXIT, print, printJson } from '../shared/output.ts';
+import { count, printResult, withJson } from '../shared/index.ts';
 import { isInUse, pidIn, wantStop } from './layout.ts';
 import { commandFor, findCluster, shortPath, withData } from './place.ts';
 
@@ -61,10 +60,9 @@ function downText(directory: string, stopped: boolean): string {
   return `Stopped. The data stays in ${where}; \`${commandFor('up', directory)}\` starts it again.`;
 }
 
-/** Adds the command `down`. `done` is told its exit status. */
-export function addDownCommand(program: Command, done: (status: number) => void): void {
-  const command = program.command('down').description('stop the cluster that `up` runs; its data stays');
-  withData(withJson(command))
+/** Adds the command `down`. */
+export function addDownCommand(program: Command): void {
+  withData(withJson(program.command('down').description('stop the cluster that `up` runs; its data stays')))
     .option('--timeout <ms>', 'how long to wait for its end', count(1, 3_600_000), TIMEOUT_MS)
     .addHelpText(
       'after',
@@ -74,7 +72,6 @@ export function addDownCommand(program: Command, done: (status: number) => void)
     .action(async (flags: DownFlags) => {
       const data = findCluster(flags.data);
       const stopped = await stopUp(data, flags.timeout);
-      await (flags.json ? printJson({ stopped, data }) : print(downText(data, stopped)));
-      done(EXIT.OK);
+      await printResult(flags, { stopped, data }, downText(data, stopped));
     });
 }

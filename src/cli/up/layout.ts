@@ -19,7 +19,6 @@ import {
   mkdtempSync,
   readdirSync,
   readFileSync,
-  renameSync,
   rmSync,
   statSync,
   writeFileSync,
@@ -34,6 +33,7 @@ import {
 } from '../../common/disk/node-disk.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { PARTITIONS_DEFAULT, REPLICATION_FACTOR_DEFAULT } from '../../common/limits.ts';
+import { invalid, parseJson, replaceFile, unlessAbsent } from '../shared/index.ts';
 import { emptiedOf, emptiedText, isGone, lossOf, withoutShapeText } from './deleted.ts';
 import { commandFor, findCluster, LOG_FILE, LOGS_NAME, SHAPE_NAME } from './place.ts';
 import { ANY_ADDRESS } from './supervised.ts';
@@ -44,12 +44,9 @@ const PID_NAME = 'up.pid';
 const SCALE_NAME = 'scale.json';
 
 /** What was asked for on the command line; undefined: not said. */
-export interface WantedShape {
-  readonly nodes?: number;
-  readonly replicationFactor?: number;
-  readonly partitions?: number;
-}
+export type WantedShape = Partial<Shape>;
 
+/** What a cluster is made of. */
 export interface Shape {
   readonly nodes: number;
   readonly replicationFactor: number;
@@ -67,9 +64,12 @@ interface Saved extends Shape {
 }
 
 const NODES_DEFAULT = 3;
+/** Nodes that one `up` runs. */
+export const NODES_MAX = 64;
 
-function invalid(text: string, cause?: unknown): RingkeepError {
-  return new RingkeepError('INVALID_ARGUMENT', text, 'not_applied', { cause });
+/** Returns the names of so many nodes: n1, n2, ... */
+export function nodeNames(nodes: number): string[] {
+  return Array.from({ length: nodes }, (_, index) => `n${index + 1}`);
 }
 
 function newShape(wanted: WantedShape): Shape {
@@ -81,28 +81,24 @@ function newShape(wanted: WantedShape): Shape {
   return { nodes, replicationFactor, partitions };
 }
 
+/** What `up` does not change of a cluster that exists, with its name and what to do instead. */
+const FIXED = [
+  [
+    'replicationFactor',
+    'replication factor',
+    'start it, and then `ringkeep rebalance --replication-factor N`',
+  ],
+  ['partitions', 'partitions', 'leave --partitions out, or start a new cluster with --data'],
+] as const;
+
 /** Returns the shape of an existing cluster with what was asked for. */
 function keepShape(saved: Saved, wanted: WantedShape): Shape {
-  const { nodes = saved.nodes, replicationFactor, partitions } = wanted;
-  const fixed = (name: string, is: number, asked: number | undefined, how: string) => {
-    if (asked !== undefined && asked !== is) {
-      throw invalid(
-        `the cluster in this directory has ${name} ${is}; it cannot be changed to ${asked} here: ${how}`,
-      );
-    }
-  };
-  fixed(
-    'replication factor',
-    saved.replicationFactor,
-    replicationFactor,
-    'start it, and then `ringkeep rebalance --replication-factor N`',
-  );
-  fixed(
-    'partitions',
-    saved.partitions,
-    partitions,
-    'leave --partitions out, or start a new cluster with --data',
-  );
+  for (const [field, name, how] of FIXED) {
+    const asked = wanted[field] ?? saved[field];
+    const has = `the cluster in this directory has ${name} ${saved[field]}`;
+    if (asked !== saved[field]) throw invalid(`${has}; it cannot be changed to ${asked} here: ${how}`);
+  }
+  const { nodes = saved.nodes } = wanted;
   if (nodes < saved.nodes) {
     const text = `the cluster in this directory has ${saved.nodes} nodes; ${nodes} would leave data out`;
     throw invalid(`${text}: start it, and then \`ringkeep scale --nodes ${nodes}\``);
@@ -116,12 +112,8 @@ function isCount(value: unknown): value is number {
 
 function parse(text: string, path: string): Saved {
   const advice = 'delete this file, and `ringkeep up` tells what belongs into it';
-  let saved: Partial<Saved>;
-  try {
-    saved = JSON.parse(text) as Partial<Saved>;
-  } catch (cause) {
-    throw new RingkeepError('DAMAGED', `${path} cannot be parsed; ${advice}`, 'not_applied', { cause });
-  }
+  const saved = parseJson(text) as Partial<Saved> | null | undefined;
+  if (saved === undefined) throw new RingkeepError('DAMAGED', `${path} cannot be parsed; ${advice}`);
   const { format, formed = true, nodes, replicationFactor, partitions, addresses = {} } = saved ?? {};
   if (isCount(format) && format > FORMAT) {
     throw new RingkeepError('FORMAT_TOO_NEW', `${path} has format ${format}, this build knows ${FORMAT}`);
@@ -164,14 +156,11 @@ function lockFileOf(directory: string): string {
   return join(directory, LOCK_NAME, 'LOCK');
 }
 
-/** Does what the cluster can run without, as on a full disk, and returns whether it was done. */
-function attempt(action: () => void): boolean {
+/** Does what the cluster can run without, as on a full disk. */
+function attempt(action: () => void): void {
   try {
     action();
-    return true;
-  } catch {
-    return false;
-  }
+  } catch {}
 }
 
 /** The open directory of one `up`. */
@@ -242,13 +231,8 @@ export class Layout {
   /** Takes what `scale` asks for, once; null: nothing that is not so already. */
   takeWanted(): number | null {
     const path = join(this.directory, SCALE_NAME);
-    let text: string;
-    try {
-      text = readFileSync(path, 'utf8');
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
-      return null;
-    }
+    const text = unlessAbsent(() => readFileSync(path, 'utf8'));
+    if (text === null) return null;
     rmSync(path);
     const { nodes } = JSON.parse(text) as { readonly nodes: unknown };
     return isCount(nodes) && nodes !== this.shape.nodes ? nodes : null;
@@ -266,15 +250,13 @@ export class Layout {
 
   /** Node names: n1, n2, ... */
   nodeNames(): string[] {
-    return Array.from({ length: this.shape.nodes }, (_, index) => `n${index + 1}`);
+    return nodeNames(this.shape.nodes);
   }
 
   /** Writes the shape and the addresses, whole or not at all. `formed`: the shape is not to change any more. */
   save(addresses: Addresses, formed: boolean): void {
-    const path = join(this.directory, SHAPE_NAME);
     const saved: Saved = { format: FORMAT, formed, ...this.shape, addresses };
-    writeFileSync(`${path}.tmp`, `${JSON.stringify(saved, null, 2)}\n`, { flush: true });
-    renameSync(`${path}.tmp`, path);
+    replaceFile(join(this.directory, SHAPE_NAME), JSON.stringify(saved, null, 2));
     this.#saved = saved;
   }
 
@@ -300,9 +282,7 @@ export function readRunning(directory: string): { readonly nodes: number; readon
 
 /** Asks the `up` that runs in a directory for so many nodes. */
 export function wantNodes(directory: string, nodes: number): void {
-  const path = join(directory, SCALE_NAME);
-  writeFileSync(`${path}.tmp`, `${JSON.stringify({ nodes })}\n`, { flush: true });
-  renameSync(`${path}.tmp`, path);
+  replaceFile(join(directory, SCALE_NAME), JSON.stringify({ nodes }));
 }
 
 /** Asks the `up` that runs in a directory to stop. The file is empty, so that a full disk takes it. */

@@ -3,6 +3,7 @@
  * holds lines that are no events: the error that a process ends with, and the plain text of a crash.
  * INVARIANT: an entry is printed as one line without control characters, whatever a client has put into a name or a message.
  */
+import { parseJson } from '../shared/index.ts';
 
 /** A line of a log. */
 export interface LogEntry {
@@ -15,12 +16,9 @@ export interface LogEntry {
 }
 
 function fieldsOf(line: string): LogEntry['fields'] {
-  try {
-    if (line.startsWith('{')) return JSON.parse(line) as LogEntry['fields'];
-  } catch {
-    // Cut off by a crash or a full disk.
-  }
-  return { text: line };
+  // JSON may be cut off by a crash or a full disk.
+  const fields = line.startsWith('{') ? parseJson(line) : undefined;
+  return (fields ?? { text: line }) as LogEntry['fields'];
 }
 
 /** Returns the entries of consecutive lines of one process. */

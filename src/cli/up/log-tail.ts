@@ -4,6 +4,7 @@
  * INVARIANT: every whole line is returned once and in order, unless more than two rotations happen between two reads.
  */
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
+import { unlessAbsent } from '../shared/index.ts';
 
 interface OpenFile {
   readonly descriptor: number;
@@ -12,13 +13,9 @@ interface OpenFile {
 }
 
 function open(path: string): OpenFile | null {
-  try {
-    const descriptor = openSync(path, 'r');
-    return { descriptor, inode: fstatSync(descriptor, { bigint: true }).ino, offset: 0 };
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null;
-    throw error;
-  }
+  const descriptor = unlessAbsent(() => openSync(path, 'r'));
+  if (descriptor === null) return null;
+  return { descriptor, inode: fstatSync(descriptor, { bigint: true }).ino, offset: 0 };
 }
 
 function readOn(file: OpenFile): Buffer {

@@ -6,9 +6,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { type Command, InvalidArgumentError } from 'commander';
-import { RingkeepError } from '../../common/errors.ts';
-import { withJson } from '../shared/connection.ts';
-import { EXIT, note, print } from '../shared/output.ts';
+import { invalid, note, print, withJson } from '../shared/index.ts';
 import { entriesOf, entryJson, entryText, type LogEntry } from './log-lines.ts';
 import { LogTail } from './log-tail.ts';
 import { findCluster, LOG_FILE, LOGS_NAME, withData } from './place.ts';
@@ -49,7 +47,7 @@ export class ClusterLogs {
     const unknown = names.find((name) => !known.includes(name));
     if (unknown === undefined) return;
     const others = known.length === 0 ? 'nothing has been logged' : `there are logs of ${known.join(', ')}`;
-    throw new RingkeepError('INVALID_ARGUMENT', `there is no log of ${JSON.stringify(unknown)}; ${others}`);
+    throw invalid(`there is no log of ${JSON.stringify(unknown)}; ${others}`);
   }
 
   /** Returns the last `count` of the new entries, the oldest first. `isLast` closes the files, and takes lines without an end too. */
@@ -84,10 +82,9 @@ Examples:
   ringkeep logs --lines all --json | jq 'select(.level == "warn")'
 `;
 
-/** Adds the command `logs`. `done` is told its exit status. */
-export function addLogsCommand(program: Command, done: (status: number) => void): void {
-  const command = program.command('logs').description('print the logs of the cluster that `up` runs');
-  withData(withJson(command))
+/** Adds the command `logs`. */
+export function addLogsCommand(program: Command): void {
+  withData(withJson(program.command('logs').description('print the logs of the cluster that `up` runs')))
     .argument('[process...]', 'up, router, n1, n2, ... (default: all)')
     .option('-n, --lines <n>', 'how many of the newest lines, or all', lineCount, LINES_DEFAULT)
     .option('-f, --follow', 'keep printing new lines until Ctrl-C', false)
@@ -98,7 +95,7 @@ export function addLogsCommand(program: Command, done: (status: number) => void)
       if (entries.length === 0 && lines > 0 && !json) note('Nothing has been logged.');
       for (;;) {
         for (const entry of entries) await print(json ? entryJson(entry) : entryText(entry));
-        if (!follow) return done(EXIT.OK);
+        if (!follow) return;
         await delay(POLL_MS);
         entries = logs.read(ALL, false);
       }

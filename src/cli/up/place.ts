@@ -5,8 +5,7 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import type { Command } from 'commander';
-import { RingkeepError } from '../../common/errors.ts';
-import { shellWord } from '../dash-hint.ts';
+import { invalid, shellWord } from '../shared/index.ts';
 
 /** The data directory when none is named. */
 export const DATA_DEFAULT = './ringkeep-data';
@@ -51,19 +50,14 @@ function nearby(directory: string): string | undefined {
   return places.find(hasCluster);
 }
 
-function noCluster(directory: string): RingkeepError {
-  const other = nearby(directory);
-  const hint = other === undefined ? '' : ` (there is one in ${shortPath(other)})`;
-  return new RingkeepError(
-    'INVALID_ARGUMENT',
-    `there is no cluster of \`ringkeep up\` in ${directory}: run this in the folder where it was started, or name its ` +
-      `data directory with --data${hint}. A cluster whose directory was deleted stops by itself`,
-  );
-}
-
 /** Returns the absolute path of `data`. Throws RingkeepError INVALID_ARGUMENT if no cluster is there. */
 export function findCluster(data: string): string {
   const directory = resolve(data);
-  if (!hasCluster(directory)) throw noCluster(directory);
-  return directory;
+  if (hasCluster(directory)) return directory;
+  const other = nearby(directory);
+  const hint = other === undefined ? '' : ` (there is one in ${shortPath(other)})`;
+  throw invalid(
+    `there is no cluster of \`ringkeep up\` in ${directory}: run this in the folder where it was started, or name its ` +
+      `data directory with --data${hint}. A cluster whose directory was deleted stops by itself`,
+  );
 }

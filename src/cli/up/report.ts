@@ -5,8 +5,7 @@
  */
 import { join } from 'node:path';
 import { createLog, type Log, type LogFields } from '../../common/log.ts';
-import { URL_DEFAULT } from '../shared/connection.ts';
-import { note, print, printJson } from '../shared/output.ts';
+import { note, plural, print, printJson, URL_DEFAULT } from '../shared/index.ts';
 import { handOver } from './background.ts';
 import type { ReadyLine } from './child.ts';
 import type { ReadyCluster } from './cluster.ts';
@@ -22,14 +21,13 @@ function greeting(layout: Layout, ready: ReadyCluster, background: boolean): str
     ? 'removed when this ends'
     : 'kept when this ends; --ephemeral for a throw-away';
   const copies = replicationFactor === 1 ? 'on one node, without a copy' : `on ${replicationFactor} nodes`;
-  const counted = nodes === 1 ? '1 node' : `${nodes} nodes`;
   const commands = [
     `It runs in the background (pid ${process.pid}). To read its logs, and to stop it:`,
     ...['logs', 'down'].map((command) => `  npx ${commandFor(command, layout.directory)}`),
   ];
   return [
     '',
-    `Ringkeep is ready: ${counted}, ${partitions} partitions, each ${copies}.`,
+    `Ringkeep is ready: ${plural(nodes, 'node')}, ${partitions} partitions, each ${copies}.`,
     ...ready.absent.map(({ id, reason }) => `It runs without ${id} until that comes up: ${reason}`),
     '',
     `  URL    ${ready.url}`,

@@ -6,15 +6,22 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { RingkeepError } from '../../common/errors.ts';
-import { type ClusterOptions, clusterStatus, count, withJson } from '../shared/connection.ts';
 import { drained, drainedText } from '../admin/members.ts';
 import { askMoves, moveAll } from '../admin/moves.ts';
-import { EXIT, note, print, printJson } from '../shared/output.ts';
 import type { ShownMoves } from '../admin/shown-moves.ts';
-import { isInUse, readRunning, wantNodes } from './layout.ts';
+import {
+  type ClusterOptions,
+  clusterStatus,
+  count,
+  invalid,
+  note,
+  plural,
+  printResult,
+  withJson,
+} from '../shared/index.ts';
+import { isInUse, NODES_MAX, nodeNames, readRunning, wantNodes } from './layout.ts';
 import { commandFor, findCluster, withData } from './place.ts';
 
-const NODES_MAX = 64;
 const POLL_MS = 250;
 const START_MS = 60_000;
 const REQUEST_MS = 3_000;
@@ -25,18 +32,17 @@ interface ScaleFlags {
   readonly json: boolean;
 }
 
-function nodeName(at: number): string {
-  return `n${at}`;
-}
+/** The cluster of a running `up`. */
+type Target = ClusterOptions & { readonly directory: string };
 
-/** Waits until exactly these nodes of the cluster's run. */
-async function whenRunning(options: ClusterOptions, nodes: number): Promise<void> {
+/** Asks `up` for so many nodes, and waits until exactly these run. */
+async function runNodes(options: Target, nodes: number): Promise<void> {
+  wantNodes(options.directory, nodes);
   const until = performance.now() + START_MS;
   for (;;) {
     const { topology } = await clusterStatus(options);
     const alive = new Set((topology?.nodes ?? []).filter((node) => node.alive).map(({ id }) => id));
-    const wanted = Array.from({ length: nodes }, (_, at) => nodeName(at + 1));
-    if (wanted.every((id) => alive.has(id)) && alive.size === nodes) return;
+    if (nodeNames(nodes).every((id) => alive.has(id)) && alive.size === nodes) return;
     if (performance.now() > until) {
       const text = `the cluster does not have ${nodes} running nodes after ${START_MS / 1_000} s; see \`ringkeep logs\``;
       throw new RingkeepError('NOT_READY', text);
@@ -45,16 +51,10 @@ async function whenRunning(options: ClusterOptions, nodes: number): Promise<void
   }
 }
 
-async function grow(
-  options: ClusterOptions,
-  directory: string,
-  before: number,
-  nodes: number,
-): Promise<ShownMoves> {
-  wantNodes(directory, nodes);
-  await whenRunning(options, nodes);
-  for (let at = before + 1; at <= nodes; at += 1)
-    await askMoves(options, { order: 'MOVES_MEMBERSHIP', node: nodeName(at), membership: 'NODE_MEMBER' });
+async function grow(options: Target, before: number, nodes: number): Promise<ShownMoves> {
+  await runNodes(options, nodes);
+  for (const node of nodeNames(nodes).slice(before))
+    await askMoves(options, { order: 'MOVES_MEMBERSHIP', node, membership: 'NODE_MEMBER' });
   return settled(options);
 }
 
@@ -73,18 +73,13 @@ async function settled(options: ClusterOptions): Promise<ShownMoves> {
   return shown;
 }
 
-async function shrink(
-  options: ClusterOptions,
-  directory: string,
-  before: number,
-  nodes: number,
-): Promise<ShownMoves> {
+async function shrink(options: Target, before: number, nodes: number): Promise<ShownMoves> {
   const { replicationFactor } = await askMoves(options, { order: 'MOVES_TELL' });
   if (replicationFactor > nodes) {
     const text = `each partition is on ${replicationFactor} nodes: lower that first, by ringkeep rebalance --replication-factor`;
-    throw new RingkeepError('INVALID_ARGUMENT', text);
+    throw invalid(text);
   }
-  const leaving = Array.from({ length: before - nodes }, (_, at) => nodeName(nodes + at + 1));
+  const leaving = nodeNames(before).slice(nodes);
   for (const node of leaving)
     await askMoves(options, { order: 'MOVES_MEMBERSHIP', node, membership: 'NODE_LEAVING' });
   const plans: ShownMoves[] = [];
@@ -93,8 +88,7 @@ async function shrink(
     if (end.left > 0) throw new RingkeepError('NOT_READY', `${drainedText(node, end)} It runs on.`);
     plans.push(end.shown);
   }
-  wantNodes(directory, nodes);
-  await whenRunning(options, nodes);
+  await runNodes(options, nodes);
   for (const node of leaving) await askMoves(options, { order: 'MOVES_FORGET', node });
   return plans.find(({ plan }) => plan !== '') ?? plans[0]!;
 }
@@ -105,15 +99,14 @@ async function shrink(
  */
 export async function scaleTo(directory: string, nodes: number): Promise<ShownMoves> {
   const { nodes: before, router } = readRunning(directory);
-  const options = { url: `ringkeep://${router}`, timeout: REQUEST_MS, json: false };
+  const options = { url: `ringkeep://${router}`, timeout: REQUEST_MS, json: false, directory };
   if (nodes === before) return settled(options);
-  return (nodes > before ? grow : shrink)(options, directory, before, nodes);
+  return (nodes > before ? grow : shrink)(options, before, nodes);
 }
 
-/** Adds the command `scale`. `done` is told its exit status. */
-export function addScaleCommand(program: Command, done: (status: number) => void): void {
-  const command = program.command('scale').description('add nodes to a running `up`, or take some away');
-  withData(withJson(command))
+/** Adds the command `scale`. */
+export function addScaleCommand(program: Command): void {
+  withData(withJson(program.command('scale').description('add nodes to a running `up`, or take some away')))
     .requiredOption('--nodes <n>', 'number of nodes afterwards', count(1, NODES_MAX))
     .addHelpText(
       'after',
@@ -130,11 +123,7 @@ export function addScaleCommand(program: Command, done: (status: number) => void
       const { nodes: before } = readRunning(directory);
       if (!flags.json && nodes !== before) note(`${before} nodes to ${nodes}`);
       const shown = await scaleTo(directory, nodes);
-      if (flags.json) await printJson({ nodes, moves: shown });
-      else
-        await print(
-          `${nodes === 1 ? '1 node runs' : `${nodes} nodes run`}, and every replica is where it belongs.`,
-        );
-      done(EXIT.OK);
+      const text = `${plural(nodes, 'node runs', 'nodes run')}, and every replica is where it belongs.`;
+      await printResult(flags, { nodes, moves: shown }, text);
     });
 }

@@ -10,7 +10,6 @@ import { RotatingFile } from './rotating-file.ts';
 /** How a process is started. */
 export interface ProcessSpec {
   readonly name: string;
-  readonly kind: 'node' | 'router';
   /** Address to listen on at first. */
   readonly listen: string;
   /** Whether another port may be taken when that one is not free. */
@@ -48,8 +47,7 @@ const ENDS_MAX = 3;
 /** Refusals that waiting does not mend. */
 const LASTING: ReadonlySet<string> = new Set(['WRONG_CLUSTER', 'WRONG_NODE', 'VERSION_MISMATCH']);
 
-type Start = { readonly ready: ReadyLine } | { readonly end: ChildEnd };
-
+/** See the head of this file. */
 export class Supervised {
   readonly spec: ProcessSpec;
   readonly #reporter: ProcessReporter;
@@ -87,7 +85,7 @@ export class Supervised {
   }
 
   /** Starts it for the first time, and again and again if that fails. `onReady` is told if the first start succeeds. */
-  insist(onReady: (ready: ReadyLine) => void): void {
+  startWithRetries(onReady: (ready: ReadyLine) => void): void {
     this.start().then(onReady, () => {
       if (this.#child !== null) this.#kept = this.#keep(this.#child);
     });
@@ -102,17 +100,16 @@ export class Supervised {
     const patience = performance.now() + DIRECTORY_WAIT_MS;
     while (!this.#stop.signal.aborted) {
       const child = this.#spawn();
-      const start = await this.#whenStarted(child);
-      if ('ready' in start) {
+      const ready = await this.#whenStarted(child);
+      if (ready !== null) {
         this.#kept = this.#keep(child);
-        return start.ready;
+        return ready;
       }
-      const { error } = start.end;
+      const end = await child.ended;
+      const { error } = end;
       if (this.#stop.signal.aborted) break;
       if (this.#takeAnotherPort(error)) continue;
-      if (error?.code !== 'DIRECTORY_IN_USE' || performance.now() > patience) {
-        throw this.#errorOf(start.end);
-      }
+      if (error?.code !== 'DIRECTORY_IN_USE' || performance.now() > patience) throw this.#errorOf(end);
       await this.#pause(DIRECTORY_POLL_MS);
     }
     throw new RingkeepError('SHUTTING_DOWN', 'stopped while starting');
@@ -147,26 +144,19 @@ export class Supervised {
   }
 
   #spawn(): Child {
-    const child = startChild(this.spec.name, this.spec.args(this.#listen), this.#log);
-    this.#child = child;
-    void child.refused.then((error) => {
+    this.#child = startChild(this.spec.name, this.spec.args(this.#listen), this.#log, (error) => {
       if (!LASTING.has(error.code)) return;
       this.#failure = error;
       this.#refuse(error);
     });
-    return child;
+    return this.#child;
   }
 
-  async #whenStarted(child: Child): Promise<Start> {
-    const start = await Promise.race([
-      child.ready.then((ready) => ({ ready })),
-      child.ended.then((end) => ({ end })),
-    ]);
-    if ('ready' in start) {
-      this.#ready = start.ready;
-      this.#listen = start.ready.address;
-    }
-    return start;
+  /** Resolves with null if it ends before it is ready. */
+  async #whenStarted(child: Child): Promise<ReadyLine | null> {
+    this.#ready = await Promise.race([child.ready, child.ended.then(() => null)]);
+    this.#listen = this.#ready?.address ?? this.#listen;
+    return this.#ready;
   }
 
   #takeAnotherPort(error: RingkeepError | null): boolean {
@@ -198,11 +188,11 @@ export class Supervised {
       if (this.#stop.signal.aborted) return;
       this.#restartMs = Math.min(RESTART_MS_MAX, this.#restartMs * 2);
       child = this.#spawn();
-      const start = await this.#whenStarted(child);
-      if ('ready' in start) {
+      const ready = await this.#whenStarted(child);
+      if (ready !== null) {
         if (this.#ends < ENDS_MAX) this.#failure = null;
         readyAt = performance.now();
-        this.#reporter.restarted(this.spec.name, start.ready, reason);
+        this.#reporter.restarted(this.spec.name, ready, reason);
       }
     }
   }

@@ -9,14 +9,14 @@ import type { Layout } from './layout.ts';
 
 const LOOK_MS = 200;
 
-/** What a vigil does about a loss that the cluster survives. */
+/** What a watchdog does about a loss that the cluster survives. */
 export interface Remedies {
   warn(text: string): void;
   restart(name: string): void;
 }
 
 /** See the head of this file. */
-export class Vigil {
+export class Watchdog {
   /** Whether the processes have had their time to make their directories. */
   started = false;
   readonly #layout: Layout;

@@ -1,0 +1,96 @@
+/** What the commands that write have in common: their options, and how they show a receipt. */
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import type { Ack, Key, Receipt } from '../../client/index.ts';
+import {
+  ackOption,
+  answerByStatus,
+  EXIT,
+  given,
+  inKeyspace,
+  type KeyOperations,
+  type KeyspaceFlags,
+  note,
+  print,
+  printJson,
+} from '../shared/index.ts';
+
+/** A command has those that make sense for it. */
+export interface WriteFlags extends KeyspaceFlags {
+  readonly ack?: Ack;
+  readonly idempotencyKey?: string;
+  readonly ifAbsent?: boolean;
+  readonly ifExists?: boolean;
+  readonly ifVersion?: number;
+  readonly ttl?: number;
+}
+
+/** What holds a write, by its level. */
+export const DISKS = { leader: "the leader's disk", quorum: 'a quorum of disks', all: 'all disks' };
+
+/** Returns the options that were given as the SDK takes them. */
+export function writeOptions({ ack, idempotencyKey, ifAbsent, ifExists, ifVersion, ttl }: WriteFlags) {
+  return given({ ack, idempotencyKey, ifAbsent, ifExists, ifVersion, ttlMs: ttl });
+}
+
+/** Adds `--ack` and `--idempotency-key`. */
+export function withWrite(command: Command): Command {
+  const text = 'a name of this write of this key: repeated within a day, it is told the first result';
+  return command.addOption(ackOption()).option('--idempotency-key <key>', text);
+}
+
+function parseVersion(text: string): number {
+  const version = Number(text);
+  if (/^[1-9]\d*$/.test(text) && Number.isSafeInteger(version)) return version;
+  throw new InvalidArgumentError('A version is a whole number from 1.');
+}
+
+/** The option `--if-version`. */
+export function ifVersionOption(): Option {
+  const text = 'only if it holds the value of this version, as `get --json` tells it';
+  return new Option('--if-version <version>', text).argParser(parseVersion);
+}
+
+/** Whether a write was given a condition. */
+export function hasCondition({ ifAbsent, ifExists, ifVersion }: WriteFlags): boolean {
+  return Boolean(ifAbsent || ifExists || ifVersion);
+}
+
+/** Adds the options of a condition. */
+export function withConditions(command: Command): Command {
+  return command
+    .addHelpText(
+      'after',
+      '\nExit status: with a condition, 1 if it does not hold and 4 after an error; without one, 1 after an error.',
+    )
+    .hook('preAction', () => {
+      if (hasCondition(command.opts())) answerByStatus();
+    })
+    .addOption(new Option('--if-absent', 'only if the key is absent').conflicts(['ifExists', 'ifVersion']))
+    .addOption(new Option('--if-exists', 'only if the key has a value').conflicts(['ifVersion']))
+    .addOption(ifVersionOption());
+}
+
+/** Says what a condition that did not hold has met. */
+export function heldText(key: Key, version: number): string {
+  return `${key} ${version === 0 ? 'is absent' : `has version ${version}`}`;
+}
+
+/** Writes one key and shows what became of it. Resolves with the exit status: 1 if its condition did not hold. */
+export function writeKey(
+  verb: 'wrote' | 'deleted' | 'changed',
+  key: string,
+  flags: WriteFlags,
+  send: (keys: KeyOperations, options: ReturnType<typeof writeOptions>) => Promise<Receipt>,
+): Promise<number> {
+  return inKeyspace(flags, async (keys, client) => {
+    const receipt = await send(keys, writeOptions(flags));
+    const { applied, repeated, version, durability } = receipt;
+    if (flags.json) await printJson({ key, ...receipt, session: client.defaultSession.token });
+    else if (!applied) note(`not ${verb === 'wrote' ? 'written' : verb}: ${heldText(key, version)}`);
+    else
+      await print(
+        `${repeated ? 'before: ' : ''}${verb} ${key} (version ${version}, on ${DISKS[durability]})`,
+      );
+    return applied ? EXIT.OK : EXIT.FAILED;
+  });
+}

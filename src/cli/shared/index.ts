@@ -1,0 +1,23 @@
+/** What commands share: their common options, the connection to a cluster, output and exit statuses. No command is in here. */
+export * from './connection.ts';
+export { replaceFile, requireFile, requireWritable, unlessAbsent } from './files.ts';
+export * from './json-source.ts';
+export * from './options.ts';
+export {
+  answerByStatus,
+  confirm,
+  EXIT,
+  endOnClosedOutput,
+  isPersonThere,
+  note,
+  print,
+  printJson,
+  printResult,
+  showError,
+  showLine,
+  shownError,
+  surviveClosedOutput,
+  table,
+  write,
+} from './output.ts';
+export { asError, invalid, plural, shellWord } from './wording.ts';

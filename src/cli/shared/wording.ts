@@ -1,0 +1,24 @@
+/** Pieces of the sentences that commands say. */
+import { RingkeepError } from '../../common/errors.ts';
+
+/** Returns a number with its noun: `1 node`, `3 nodes`. */
+export function plural(count: number, one: string, many = `${one}s`): string {
+  return `${count} ${count === 1 ? one : many}`;
+}
+
+/** Returns a word as it is typed into bash, zsh or fish. */
+export function shellWord(word: string): string {
+  if (/^[\w@+:,./-][\w@%+=:,./-]*$/.test(word)) return word;
+  // Backslashes outside of the quotes too: fish reads them inside.
+  return `'${word.replace(/['\\]/g, "'\\$&'")}'`;
+}
+
+/** Returns the error that says what is wrong with something that a user has given. */
+export function invalid(why: string, cause?: unknown): RingkeepError {
+  return new RingkeepError('INVALID_ARGUMENT', why, 'not_applied', { cause });
+}
+
+/** Returns what was thrown as an error, which has a message. */
+export function asError(thrown: unknown): Error {
+  return thrown instanceof Error ? thrown : new Error(String(thrown));
+}
