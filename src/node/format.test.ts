@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
+import { SimDisk } from '../../test/support/sim-disk.ts';
 import { Machine, meta } from '../../test/support/wal-machine.ts';
 import { RingkeepError } from '../common/errors.ts';
 import { createRandom } from '../common/random.ts';
-import { SimDisk } from '../testing/sim-disk.ts';
 import { mendFormat, openFormat } from './format.ts';
 
 const disk = (random: () => number = () => 0.5) => new SimDisk(() => {}, random);

@@ -2,14 +2,14 @@
 import { join } from 'node:path';
 import { RingkeepError } from '../common/errors.ts';
 import type { Log } from '../common/log.ts';
-import { createRandom, type Random } from '../common/random.ts';
+import { createRandom } from '../common/random.ts';
 import { type RunningNode, startNode } from '../node/node.ts';
 import type { NodeInside, NodeMemory, NodeSurroundings } from '../node/surroundings.ts';
 import type { Services } from '../wire/protocol/index.ts';
 import type { TestNode } from './api.ts';
+import { MemoryDisk } from './memory-disk.ts';
 import { MemoryStore } from './memory-store.ts';
 import type { Network } from './network.ts';
-import { SimDisk } from './sim-disk.ts';
 import type { SteeredClock } from './steered-clock.ts';
 
 export const ANY_PORT = '127.0.0.1:0';
@@ -39,10 +39,10 @@ export interface NodeHome {
   failed(id: string, error: Error): void;
 }
 
-function createMemory(random: Random): NodeMemory {
+function createMemory(): NodeMemory {
   let store: MemoryStore | undefined;
   return {
-    disk: new SimDisk((_ms, run) => process.nextTick(run), random.next),
+    disk: new MemoryDisk(),
     openStore: () => {
       store = new MemoryStore(store);
       return store;
@@ -67,7 +67,7 @@ export class LocalNode implements TestNode {
     this.#home = home;
     const random = createRandom(seed);
     this.#surroundings = {
-      memory: this.directory === null ? createMemory(createRandom(seed)) : undefined,
+      memory: this.directory === null ? createMemory() : undefined,
       wall: home.clock.wall,
       seed: () => random.integer(2 ** 32),
       isPaused: () => home.network.isPaused(id),

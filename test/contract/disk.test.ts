@@ -1,11 +1,12 @@
-/** The contract of `Disk`, run on the real file system and on the simulated disk. */
+/** The contract of `Disk`, run on the real file system, in memory and on the simulated disk. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
 import { type Disk, DiskError, type DiskFile } from '../../src/common/disk/disk.ts';
 import { NodeDisk } from '../../src/common/disk/node-disk.ts';
-import { SimDisk } from '../../src/testing/sim-disk.ts';
+import { MemoryDisk } from '../../src/testing/memory-disk.ts';
+import { SimDisk } from '../support/sim-disk.ts';
 
 const roots: string[] = [];
 afterEach(() => {
@@ -21,6 +22,7 @@ const implementations: readonly [string, () => Disk][] = [
       return new NodeDisk(root);
     },
   ],
+  ['MemoryDisk', () => new MemoryDisk()],
   ['SimDisk', () => new SimDisk((_, run) => setImmediate(run), Math.random)],
 ];
 

@@ -7,7 +7,7 @@ import type { Topology } from '../../src/common/topology.ts';
 import { type Format, openFormat } from '../../src/node/format.ts';
 import { dumpWal } from '../../src/node/wal/dump.ts';
 import { segmentName } from '../../src/node/wal/segment.ts';
-import { SimDisk } from '../../src/testing/sim-disk.ts';
+import { SimDisk } from '../support/sim-disk.ts';
 import type { Invariants } from './invariants.ts';
 import type { ShadowWal } from './shadow.ts';
 import { SimStore } from './sim-store.ts';

@@ -9,7 +9,7 @@ import { segmentNumber } from '../../src/node/wal/segment.ts';
 import type { RecoveredReplica, ReplicaMeta, Wal, WalEntry } from '../../src/node/wal/types.ts';
 import { type OpenedWal, openWal } from '../../src/node/wal/wal.ts';
 import type { WriterOptions } from '../../src/node/wal/writer.ts';
-import { SimDisk } from '../../src/testing/sim-disk.ts';
+import { SimDisk } from './sim-disk.ts';
 
 /** The salt of every machine's log. */
 export const SALT = Uint8Array.of(1, 2, 3, 4, 5, 6, 7, 8);
