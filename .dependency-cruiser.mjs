@@ -25,6 +25,16 @@ const DIRECTIONS = {
     shell: ['damage', 'core', 'meta', 'wal', 'store'],
   },
 
+  'src/cli': {
+    shared: [],
+    keys: ['shared'],
+    admin: ['shared'],
+    services: ['shared'],
+    'import-export': ['shared'],
+    completion: ['shared'],
+    up: ['admin', 'shared'],
+  },
+
   'src/wire': {
     protocol: [],
     codecs: ['protocol'],

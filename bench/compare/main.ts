@@ -1,6 +1,5 @@
 import { Command } from 'commander';
-import { count } from '#src/cli/common-options.ts';
-import { note } from '#src/cli/output.ts';
+import { count, note } from '#src/cli/shared/index.ts';
 import { someOf } from '../options.ts';
 import { runStudy } from '../study/index.ts';
 import { type CompareDocument, createDocument, documentText, skippedText } from './document.ts';

@@ -4,7 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { Command } from 'commander';
-import { count } from '#src/cli/common-options.ts';
+import { count } from '#src/cli/shared/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { decimal, someOf } from '../options.ts';
 import { describeMachine } from '../servers/machine.ts';

@@ -1,5 +1,5 @@
 import { Command } from 'commander';
-import { count } from '#src/cli/common-options.ts';
+import { count } from '#src/cli/shared/index.ts';
 import { decimal } from '../options.ts';
 import { runStudy } from '../study/index.ts';
 import { createDocument, documentText, type MovesDocument } from './document.ts';

@@ -5,8 +5,8 @@
  */
 
 import { setTimeout as delay } from 'node:timers/promises';
-import { statusAt } from '#src/cli/common-options.ts';
-import type { ShownMoves } from '#src/cli/shown-moves.ts';
+import type { ShownMoves } from '#src/cli/admin/shown-moves.ts';
+import { statusAt } from '#src/cli/shared/index.ts';
 import { scaleTo } from '#src/cli/up/scale.ts';
 import { connect } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';

@@ -1,5 +1,5 @@
 import { Command, Option } from 'commander';
-import { count } from '#src/cli/common-options.ts';
+import { count } from '#src/cli/shared/index.ts';
 import type { ReadLevel } from '#src/client/index.ts';
 import { READ_LEVELS } from '../load/target.ts';
 import { decimal, someOf } from '../options.ts';

@@ -1,5 +1,5 @@
 import { Command, Option } from 'commander';
-import { count } from '#src/cli/common-options.ts';
+import { count } from '#src/cli/shared/index.ts';
 import { decimal } from '../options.ts';
 import { runStudy } from '../study/index.ts';
 import { createDocument, documentText, type SaltsDocument } from './document.ts';

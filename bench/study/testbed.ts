@@ -3,10 +3,9 @@
  * with what it lacks, put under load, ended. What is measured, and why, is the studies' own.
  * INVARIANT: nothing is left of it after `close`, nor after an `open` that fails.
  */
-
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { askStorage, type StorageByNode } from '#src/cli/status.ts';
+import { askStorage, type StorageByNode } from '#src/cli/admin/status.ts';
 import { type During, jobOf, runExperiment, unlessStopped } from '../experiment.ts';
 import { Clients } from '../load/clients.ts';
 import { monotonicMs } from '../load/monotonic.ts';

@@ -3,13 +3,10 @@
  * a page. What a history is stands in docs/HISTORIES.md.
  * INVARIANT: the status is 0 only if every key was decided and is linearizable.
  */
-
 import { createReadStream } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { type Command, InvalidArgumentError } from 'commander';
-import { withJson } from '#src/cli/common-options.ts';
-import { requireFile, requireWritable } from '#src/cli/files.ts';
-import { EXIT, print, showError } from '#src/cli/output.ts';
+import { withJson, requireFile, requireWritable, EXIT, print, showError } from './shared/index.ts';
 import type { HistoryEvent } from '#src/common/history.ts';
 import { toJson } from '#src/common/text.ts';
 import { aligned } from '../report/index.ts';

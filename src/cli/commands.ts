@@ -2,12 +2,9 @@
  * The table of commands: which file has which, in the order of the help. A call loads the one file that it needs.
  * INVARIANT: a row names exactly what its function adds, aliases too; commands.test.ts holds it.
  */
-import type { Command } from 'commander';
+import type { AddCommands } from './shared/index.ts';
 
-/** Adds commands to the program. `done` is told the exit status. */
-export type AddCommands = (program: Command, done: (status: number) => void) => void | Promise<void>;
-
-export interface CommandRow {
+interface CommandRow {
   readonly names: readonly string[];
   readonly load: () => Promise<AddCommands>;
   readonly isQuick: boolean;
@@ -33,24 +30,25 @@ export const COMMANDS: readonly CommandRow[] = [
   plain('up', async () => (await import('./up/command.ts')).addUpCommand),
   plain('down', async () => (await import('./up/down.ts')).addDownCommand),
   plain('logs', async () => (await import('./up/logs.ts')).addLogsCommand),
-  plain('node', async () => (await import('./service-commands.ts')).addNodeCommand),
-  plain('router', async () => (await import('./service-commands.ts')).addRouterCommand),
+  plain('node', async () => (await import('./services/commands.ts')).addNodeCommand),
+  plain('router', async () => (await import('./services/commands.ts')).addRouterCommand),
   plain('scale', async () => (await import('./up/scale.ts')).addScaleCommand),
-  quick('status', async () => (await import('./status.ts')).addStatusCommand),
-  quick('rebalance', async () => (await import('./moves.ts')).addRebalanceCommand),
-  quick('drain', async () => (await import('./members.ts')).addDrainCommand),
-  quick('forget', async () => (await import('./members.ts')).addForgetCommand),
-  quick('hot', async () => (await import('./hot.ts')).addHotCommand),
-  quick('salt unsalt', async () => (await import('./salt.ts')).addSaltCommands),
-  quick('scrub', async () => (await import('./scrub.ts')).addScrubCommand),
-  quick('damage', async () => (await import('./damage.ts')).addDamageCommand),
-  quick('ack', async () => (await import('./ack.ts')).addAckCommand),
-  quick('put get incr add expire persist del delete clear', async () => (await import('./key-commands.ts')).addKeyCommands),
-  quick('batch', async () => (await import('./batch-command.ts')).addBatchCommand),
-  quick('scan watch', async () => (await import('./range-commands.ts')).addRangeCommands),
-  plain('import', async () => (await import('./import/command.ts')).addImportCommand),
-  plain('export', async () => (await import('./export.ts')).addExportCommand),
-  plain('waldump', async () => (await import('./waldump.ts')).addWaldumpCommand),
+  quick('status', async () => (await import('./admin/status.ts')).addStatusCommand),
+  quick('rebalance', async () => (await import('./admin/moves.ts')).addRebalanceCommand),
+  quick('drain', async () => (await import('./admin/members.ts')).addDrainCommand),
+  quick('forget', async () => (await import('./admin/members.ts')).addForgetCommand),
+  quick('hot', async () => (await import('./admin/hot.ts')).addHotCommand),
+  quick('salt unsalt', async () => (await import('./admin/salt.ts')).addSaltCommands),
+  quick('scrub', async () => (await import('./admin/scrub.ts')).addScrubCommand),
+  quick('damage', async () => (await import('./admin/damage.ts')).addDamageCommand),
+  quick('ack', async () => (await import('./admin/ack.ts')).addAckCommand),
+  quick('put get incr add expire persist', async () => (await import('./keys/commands.ts')).addKeyCommands),
+  quick('del delete clear', async () => (await import('./keys/deletions.ts')).addDeleteCommands),
+  quick('batch', async () => (await import('./keys/batch.ts')).addBatchCommand),
+  quick('scan watch', async () => (await import('./keys/ranges.ts')).addRangeCommands),
+  plain('import', async () => (await import('./import-export/import.ts')).addImportCommand),
+  plain('export', async () => (await import('./import-export/export.ts')).addExportCommand),
+  plain('waldump', async () => (await import('./services/waldump.ts')).addWaldumpCommand),
   plain('chaos', outside('#lab/chaos/command.ts', 'addChaosCommand')),
   plain('check-history', outside('#lab/check/command.ts', 'addCheckHistoryCommand')),
   plain('bench', outside('#bench/main.ts', 'addBenchCommand')),

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { Command } from 'commander';
 import { afterEach, expect, it, vi } from 'vitest';
 import { rowsFor } from './commands.ts';
-import { addNodeCommand } from './service-commands.ts';
+import { addNodeCommand } from './services/commands.ts';
 
 afterEach(() => void vi.restoreAllMocks());
 

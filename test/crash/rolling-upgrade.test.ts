@@ -4,20 +4,14 @@
  */
 import { expect, it, onTestFinished } from 'vitest';
 import { UPGRADE_FAULTS } from '../../lab/chaos/faults/upgrades.ts';
-import type { ShownScrubs } from '../../src/cli/scrub.ts';
+import type { ShownScrubs } from '../../src/cli/admin/scrub.ts';
 import { connect } from '../../src/client/index.ts';
 import { PROTOCOL_MAX } from '../../src/common/limits.ts';
 import { createRandom } from '../../src/common/random.ts';
 import { runCommand } from '../support/command.ts';
 import { makeValues } from '../support/damage.ts';
 import { passThrough, underLoad } from '../support/faults.ts';
-import {
-  eventually,
-  ledBy,
-  type ProcessCluster,
-  prepareCluster,
-  startCluster,
-} from '../support/processes.ts';
+import { eventually, ledBy, type ProcessCluster, prepareCluster, startCluster } from '../support/processes.ts';
 import { expectEqualReplicas } from '../support/replicas.ts';
 
 const PARTITIONS = 6;

@@ -1,0 +1,102 @@
+/**
+ * The rows of CSV and TSV as JSON objects. Which of them is the header is header.ts.
+ * INVARIANT: cells stay text, as they are written: `007`, `1.10` and `1,5` are nobody's to interpret.
+ * INVARIANT: a row whose cells do not match the header is refused, never shifted or filled up.
+ */
+import Papa from 'papaparse';
+import { RingkeepError } from '../../common/errors.ts';
+import { textOf } from '../../common/text.ts';
+import { invalid } from '../shared/index.ts';
+import type { Dialect } from './boundaries.ts';
+import { notUtf8 } from './decoding.ts';
+import type { Line } from './line-splitter.ts';
+
+/** A row that is, or may be, the header. */
+export interface Header extends Dialect {
+  readonly line: Line;
+  /** Some may be empty; the last one is not. */
+  readonly names: readonly string[];
+}
+
+/** Of a row behind which the others would be misread: it ends the import. */
+export class OtherTable extends RingkeepError {}
+
+/** Returns the cells of a row; null if its quotes are wrong. */
+export function cellsOf(row: string, { delimiter, quotes }: Dialect): string[] | null {
+  if (delimiter.length > 1) {
+    // Who types a space behind delimiters leaves one out now and then.
+    const bare = delimiter[0]!;
+    const padding = new RegExp(`(${bare}) ?("[^"]*(?:""[^"]*)*")?`, 'g');
+    return cellsOf(`${bare}${row}`.replace(padding, '$1$2').slice(1), { delimiter: bare, quotes });
+  }
+  if (quotes === false || !row.includes('"')) return row.split(delimiter);
+  const { data, errors } = Papa.parse<string[]>(`${row}\n`, { delimiter, newline: '\n' });
+  return errors.length === 0 && data.length === 2 ? data[0]! : null;
+}
+
+/** Returns how many cells are not blank. */
+export const filled = (cells: readonly string[]): number => cells.filter((cell) => cell.trim() !== '').length;
+
+/** Returns a name as it is compared. */
+export const folded = (name: string): string => name.trim().normalize().toLowerCase();
+
+/** Returns the names of fields or columns for a message. */
+export function listed(names: readonly string[]): string {
+  const some = names.slice(0, 12).map((name) => JSON.stringify(name.slice(0, 40)));
+  return [...some, ...(names.length > some.length ? ['...'] : [])].join(', ') || 'none';
+}
+
+function checkedCells(row: string, header: Header): string[] {
+  const { delimiter, quotes, names } = header;
+  const cells = cellsOf(row, header);
+  const lines = row.split(/\r\n?|\n/);
+  const taken = lines.length > 1 ? `, which takes ${lines.length} lines with it` : '';
+  if (cells === null)
+    throw invalid(
+      `a cell begins with a quote and does not end with one${taken}; --no-quotes reads quotes as text`,
+    );
+  // Databases write TSV without quoting.
+  const isWhole = (line: string): boolean => line.split('\t').length === names.length;
+  if (delimiter === '\t' && quotes === undefined && lines.length > 1 && lines.every(isWhole))
+    throw invalid(
+      `${lines.length} lines are one row with --quotes, and a row each with --no-quotes; say which`,
+    );
+  if (filled(cells) > 0 && (cells.length < names.length || filled(cells.slice(names.length)) > 0))
+    throw invalid(
+      `the header has ${names.length} cells between ${JSON.stringify(delimiter)}, this row has ${cells.length}`,
+    );
+  return cells.slice(0, names.length);
+}
+
+/**
+ * Returns what makes JSON of a row; null of an empty one, and of the header if it is repeated.
+ * @throws RingkeepError INVALID_ARGUMENT, here for the header and there for a row
+ */
+export function rowReader(header: Header): (row: string) => string | null {
+  const { line, names } = header;
+  if (textOf(line.bytes!) === null) throw notUtf8(line.bytes!);
+  const fields = names.map((name, at) => JSON.stringify(name || `column ${at + 1}`));
+  const twice = fields.toSorted().find((field, at, sorted) => sorted[at + 1] === field);
+  if (twice !== undefined)
+    throw invalid(`the header in line ${line.number} has the column ${twice} twice; rename one`);
+  const known = new Set(names.map(folded));
+  return (row) => {
+    const cells = checkedCells(row, header);
+    if (filled(cells) === 0) return null;
+    if (
+      known.size > 1 &&
+      cells.every((cell) => known.has(folded(cell))) &&
+      new Set(cells).size >= known.size
+    ) {
+      if (cells.every((cell, at) => folded(cell) === folded(names[at]!))) return null;
+      throw new OtherTable(
+        'INVALID_ARGUMENT',
+        `a second header has another order, ${listed(cells)}; import each table by itself`,
+      );
+    }
+    const members = fields.flatMap((field, at) =>
+      names[at] === '' && cells[at] === '' ? [] : `${field}:${JSON.stringify(cells[at])}`,
+    );
+    return `{${members.join(',')}}`;
+  };
+}

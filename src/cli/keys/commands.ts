@@ -1,0 +1,191 @@
+/**
+ * The commands for one key: `put`, `get`, `incr`, `add`, `expire` and `persist`. How text becomes a value is input-value.ts, the way
+ * back is shown-value.ts.
+ * INVARIANT: bytes read from stdin are stored as they are, and `get` prints bytes as they are stored, with nothing added.
+ */
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import type { CodecName } from '../../client/codec.ts';
+import type { ReadLevel } from '../../client/index.ts';
+import { getStored } from '../../client/stored.ts';
+import { TTL_MS_MAX, VALUE_BYTES_CEILING } from '../../common/limits.ts';
+import { markedEncoding } from '../../common/saved-text.ts';
+import { isInt64, toJson } from '../../common/text.ts';
+import {
+  answerByStatus,
+  EXIT,
+  given,
+  inKeyspace,
+  type KeyspaceFlags,
+  note,
+  print,
+  printJson,
+  printResult,
+  type SetStatus,
+  withKeyspace,
+  write,
+} from '../shared/index.ts';
+import { encodeInput, parseCodec } from './input-value.ts';
+import { shownValue } from './shown-value.ts';
+import {
+  DISKS,
+  ifVersionOption,
+  type WriteFlags,
+  withConditions,
+  withWrite,
+  writeKey,
+  writeOptions,
+} from './writes.ts';
+
+interface GetFlags extends KeyspaceFlags {
+  readonly read: ReadLevel;
+  readonly maxStaleness?: number;
+  readonly session?: string;
+}
+
+type PutFlags = WriteFlags & { readonly codec?: CodecName };
+type CounterFlags = WriteFlags & { readonly by: bigint };
+
+const UNITS_MS: Record<string, number> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
+
+async function readInput(): Promise<Uint8Array> {
+  const chunks: Uint8Array[] = [];
+  let length = 0;
+  for await (const chunk of process.stdin) {
+    chunks.push(chunk);
+    length += chunk.length;
+    // Far enough to be refused as too large, and no further.
+    if (length > 2 * VALUE_BYTES_CEILING) break;
+  }
+  return Buffer.concat(chunks);
+}
+
+function parseTtl(text: string): number {
+  const [, digits, unit = ''] = /^(\d{1,15})(ms|s|m|h|d)$/.exec(text) ?? [];
+  const ms = Number(digits) * (UNITS_MS[unit] ?? Number.NaN);
+  if (ms >= 1 && ms <= TTL_MS_MAX) return ms;
+  throw new InvalidArgumentError(
+    'A time to live is a number with its unit, as in 500ms, 30s, 15m, 2h or 7d.',
+  );
+}
+
+function parseDelta(text: string): bigint {
+  if (/^-?\d{1,19}$/.test(text) && isInt64(BigInt(text))) return BigInt(text);
+  throw new InvalidArgumentError('A delta is a whole number of 64 bits.');
+}
+
+async function put(key: string, text: string, flags: PutFlags): Promise<number> {
+  const input = text === '-' ? await readInput() : Buffer.from(text, 'utf8');
+  const { bytes, codec } = encodeInput(input, flags.codec ?? 'auto');
+  if (!flags.json && !flags.codec && bytes === input && markedEncoding(input)?.startsWith('utf-16'))
+    note(
+      'the value looks like UTF-16 and is not JSON: it is stored as bytes; --codec string stores it as text',
+    );
+  return writeKey('wrote', key, flags, (keys, options) => keys.putEncoded(key, bytes, codec, options));
+}
+
+function get(key: string, flags: GetFlags): Promise<number> {
+  return inKeyspace(flags, async (keys, client) => {
+    const session = flags.session === undefined ? undefined : client.session(flags.session);
+    const options = given({ read: flags.read, maxStalenessMs: flags.maxStaleness, session });
+    const entry = await getStored(keys.context, key, options);
+    if (!entry.found) {
+      if (flags.json) await printJson({ key, found: false });
+      else note(`${key} is absent`);
+      return EXIT.FAILED;
+    }
+    const { json, bare } = shownValue(entry);
+    const { version, epoch, partition, expiresAt, stalenessMs } = entry;
+    const expiry = expiresAt === 0 ? '' : `,"expiresAt":${expiresAt}`;
+    const age = flags.read !== 'stale' ? '' : `,"stalenessMs":${stalenessMs}`;
+    const where = `"version":${version},"epoch":${epoch},"partition":${partition}${expiry}${age}`;
+    if (flags.json) await print(`{"key":${JSON.stringify(key)},"found":true,"value":${json},${where}}`);
+    else await (typeof bare === 'string' ? print(bare) : write(bare));
+    return EXIT.OK;
+  });
+}
+
+function increment(key: string, flags: CounterFlags): Promise<void> {
+  return inKeyspace(flags, async (keys, client) => {
+    const { exact, ...receipt } = await keys.increment(key, flags.by, writeOptions(flags));
+    const session = client.defaultSession.token;
+    await print(flags.json ? toJson({ key, ...receipt, value: exact, session }) : String(exact));
+  });
+}
+
+function add(key: string, flags: CounterFlags): Promise<void> {
+  return inKeyspace(flags, async (keys, client) => {
+    const receipt = await keys.add(key, flags.by, writeOptions(flags));
+    const text = `${receipt.repeated ? 'before: ' : ''}added ${flags.by} to ${key} (on ${DISKS[receipt.durability]})`;
+    await printResult(flags, { key, ...receipt, session: client.defaultSession.token }, text);
+  });
+}
+
+function withCounter(command: Command): Command {
+  const by = new Option('--by <delta>', 'what is added, an integer of 64 bits').default(1n, '1');
+  return withWrite(withKeyspace(command)).argument('<key>').addOption(by.argParser(parseDelta));
+}
+
+function withExpiry(command: Command): Command {
+  return withWrite(withKeyspace(command))
+    .argument('<key>')
+    .addOption(ifVersionOption())
+    .addHelpText(
+      'after',
+      '\nExit status: 0 if it was changed; 1 if the key is absent or has another version; 4 after an error.',
+    )
+    .hook('preAction', answerByStatus);
+}
+
+/** Adds the commands of this file. */
+export function addKeyCommands(program: Command, done: SetStatus): void {
+  const codec = new Option(
+    '--codec <codec>',
+    'how it is stored (default: json if the value is JSON, else string, else bytes)',
+  );
+  withWrite(withConditions(withKeyspace(program.command('put').description('write a value'))))
+    .argument('<key>')
+    .argument('<value>', 'the value; - reads it from stdin')
+    .addOption(codec.choices(['msgpack', 'json', 'string', 'bytes']).argParser(parseCodec))
+    .option('--ttl <time>', 'let it go after a time, as in 30s, 15m or 7d', parseTtl)
+    .addHelpText(
+      'after',
+      '\nExamples:\n  ringkeep put user:1 \'{"name":"Ada"}\'\n  ringkeep put photo:1 - --codec bytes < photo.jpg\n  ringkeep put lock:1 me --if-absent\n',
+    )
+    .action(async (key: string, text: string, flags: PutFlags) => done(await put(key, text, flags)));
+
+  const read = new Option('--read <level>', 'how fresh the answer is').default('linearizable');
+  withKeyspace(program.command('get').description('print the value of a key; status 1 if it is absent'))
+    .argument('<key>')
+    .addOption(read.choices(['linearizable', 'quorum', 'session', 'stale']))
+    .option('--max-staleness <time>', 'with --read stale: how old it may be', parseTtl)
+    .option('--session <token>', 'with --read session: what it has seen, as `put --json` tells it')
+    .addHelpText(
+      'after',
+      '\nExit status: 0 if the key has a value; 1 if it is absent; 4 after an error.\n' +
+        '\nExamples:\n  ringkeep get user:1\n  ringkeep get photo:1 > photo.jpg\n  ringkeep get user:1 --read stale --max-staleness 500ms\n',
+    )
+    .hook('preAction', answerByStatus)
+    .action(async (key: string, flags: GetFlags) => done(await get(key, flags)));
+
+  withCounter(program.command('incr').description('add to a counter and print it'))
+    .addHelpText('after', '\nExamples:\n  ringkeep incr visits\n  ringkeep incr stock:7 --by -3\n')
+    .action(increment);
+
+  withCounter(program.command('add'))
+    .description('add to a counter, which may be salted, without printing it')
+    .addHelpText('after', '\nExample:\n  ringkeep add visits\n')
+    .action(add);
+
+  withExpiry(program.command('expire').description('let what a key holds go after a time'))
+    .argument('<time>', 'as in 500ms, 30s, 15m, 2h or 7d', parseTtl)
+    .addHelpText('after', '\nExample:\n  ringkeep expire session:1 30m\n')
+    .action(async (key: string, ttlMs: number, flags: WriteFlags) =>
+      done(await writeKey('changed', key, flags, (keys, options) => keys.expire(key, ttlMs, options))),
+    );
+
+  withExpiry(program.command('persist').description('let what a key holds stay, whatever time it had'))
+    .addHelpText('after', '\nExample:\n  ringkeep persist session:1\n')
+    .action(async (key: string, flags: WriteFlags) =>
+      done(await writeKey('changed', key, flags, (keys, options) => keys.persist(key, options))),
+    );
+}
