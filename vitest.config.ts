@@ -9,7 +9,7 @@ const WITHOUT_PROCESSES = [
 /** Of these, the ones that try every bit, step or seed. */
 const EXHAUSTIVE = [
   'src/node/wal/damage.test.ts',
-  'src/router/controller/rebalance-trouble.test.ts',
+  'src/router/controller/replicas/move-steps.test.ts',
   'test/contract/store-damage.test.ts',
   'test/sim/{sim,rot,copy-turns}.test.ts',
 ];

@@ -1,7 +1,7 @@
 /** From a key to its partition, and from a partition to its nodes. */
 import type { Bench } from 'tinybench';
 import { partitionOf } from '#src/common/hash.ts';
-import { partitionToken, Ring } from '#src/router/ring.ts';
+import { partitionToken, Ring } from '#src/router/controller/replicas/ring.ts';
 import { BATCH, batchOf, keyOf } from './samples.ts';
 
 /** Adds the lookups. */

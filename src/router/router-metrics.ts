@@ -4,11 +4,11 @@
  */
 import { boundedLabel, Counter, createRegistry, Gauge, type Registry } from '../common/metrics.ts';
 import type { ServerStats } from '../wire/server/index.ts';
-import type { RebalanceStatus } from './controller/rebalance.ts';
-import type { ControllerStatus } from './controller/types.ts';
-import type { ControllerCounts } from './controller-shell.ts';
-import type { ProxyStats } from './proxy-options.ts';
-import type { RequestCounters } from './request-counters.ts';
+import type { RebalanceStatus } from './controller/replicas/move-plan.ts';
+import type { ControllerStatus } from './controller/state/store-entries.ts';
+import type { ControllerCounts } from './shell/controller-shell.ts';
+import type { ProxyStats } from './proxy/options.ts';
+import type { RequestCounters } from './proxy/request-counters.ts';
 
 /** Where the figures come from. */
 export interface RouterSources {

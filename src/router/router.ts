@@ -34,22 +34,22 @@ import {
   type HttpServer,
   type WireServer,
 } from '../wire/server/index.ts';
-import { AddressChecks, type AddressTrouble } from './address-checks.ts';
-import { ClusterScrubs } from './cluster-scrubs.ts';
+import { AddressChecks, type AddressTrouble } from './shell/address-checks.ts';
+import { ClusterScrubs } from './shell/cluster-scrubs.ts';
 import { Controller } from './controller/controller.ts';
-import type { BootstrapOptions, ControllerOptions, ControllerStatus } from './controller/types.ts';
-import { ControllerShell, type NodeProtocol } from './controller-shell.ts';
+import type { BootstrapOptions, ControllerOptions, ControllerStatus } from './controller/state/store-entries.ts';
+import { ControllerShell, type NodeProtocol } from './shell/controller-shell.ts';
 import {
   type EmbeddedTopologyStore,
   type EmbeddedTopologyStoreOptions,
   isDamage,
   openEmbeddedTopologyStore,
   volatileTopologyStore,
-} from './embedded-topology-store.ts';
-import { RequestProxy } from './proxy.ts';
-import type { ProxyLimits, ProxyStats } from './proxy-options.ts';
+} from './store/embedded-topology-store.ts';
+import { RequestProxy } from './proxy/proxy.ts';
+import type { ProxyLimits, ProxyStats } from './proxy/options.ts';
 import { createRouterMetrics } from './router-metrics.ts';
-import { TopologyHub } from './topology-hub.ts';
+import { TopologyHub } from './shell/topology-watchers.ts';
 
 /** How a router is started. Addresses are HOST:PORT; port 0 takes a free one. */
 export interface RouterOptions {

@@ -12,7 +12,7 @@ import {
 } from '../../src/common/topology.ts';
 import type { NodeCoreOptions } from '../../src/node/core/api.ts';
 import { Sessions } from '../../src/node/core/sessions.ts';
-import type { StoreState } from '../../src/router/topology-store.ts';
+import type { StoreState } from '../../src/router/store/topology-store.ts';
 import { ClientChecks } from './client-checks.ts';
 import { ControlLinks } from './control-links.ts';
 import { watchCopies } from './copy-checks.ts';

@@ -12,7 +12,7 @@ import {
   rebuiltProblem,
   sameRecord,
   transitionProblem,
-} from '../../src/router/controller/record-rules.ts';
+} from '../../src/router/controller/state/record-rules.ts';
 import type { ReplicaReport, SealReply } from '../../src/wire/protocol/messages.ts';
 import type { PeerMessage } from '../../src/wire/protocol/peer-messages.ts';
 import { Facts, type NodeFacts, type PartitionFacts } from './facts.ts';

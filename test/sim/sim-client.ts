@@ -17,7 +17,7 @@ import { Session } from '../../src/client/session.ts';
 import { toLatin1 } from '../../src/common/bytes.ts';
 import { assert, type ErrorCode, type Outcome } from '../../src/common/errors.ts';
 import { partitionOf } from '../../src/common/hash.ts';
-import { Routing } from '../../src/router/routing.ts';
+import { Routing } from '../../src/router/proxy/routing.ts';
 import { fromFailure } from '../../src/wire/protocol/failure.ts';
 import type {
   AckName,

@@ -6,9 +6,9 @@
 
 import type { Topology } from '../../src/common/topology.ts';
 import { Controller } from '../../src/router/controller/controller.ts';
-import type { RebalanceStatus } from '../../src/router/controller/rebalance.ts';
-import type { BootstrapOptions, ControllerOptions } from '../../src/router/controller/types.ts';
-import type { StoreCommit, TopologyStore } from '../../src/router/topology-store.ts';
+import type { RebalanceStatus } from '../../src/router/controller/replicas/move-plan.ts';
+import type { BootstrapOptions, ControllerOptions } from '../../src/router/controller/state/store-entries.ts';
+import type { StoreCommit, TopologyStore } from '../../src/router/store/topology-store.ts';
 import type { ControlLinks, ToController } from './control-links.ts';
 import type { SimNode } from './sim-node.ts';
 import { SimulationFailure, type World } from './world.ts';

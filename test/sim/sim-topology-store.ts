@@ -5,7 +5,7 @@
  * INVARIANT: deterministic, and as weak as `TopologyStore` allows; never weaker, save through `restore`.
  */
 import { assert, RingkeepError } from '../../src/common/errors.ts';
-import type { StoreChange, StoreEntry, StoreKey } from '../../src/router/controller/types.ts';
+import type { StoreChange, StoreEntry, StoreKey } from '../../src/router/controller/state/store-entries.ts';
 import {
   type CasAnswer,
   checkChanges,
@@ -14,7 +14,7 @@ import {
   type TopologyCallback,
   type TopologyStore,
   TopologyTable,
-} from '../../src/router/topology-store.ts';
+} from '../../src/router/store/topology-store.ts';
 
 /** What becomes of one compare-and-swap. All but `normal` are answered `unknown`. */
 export type Fate = 'normal' | 'lost' | 'applied' | 'applied-late';

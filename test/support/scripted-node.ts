@@ -5,7 +5,7 @@
  */
 import { mayCreateReplica } from '../../src/common/replica-id.ts';
 import type { PartitionRecord, Replica, Topology } from '../../src/common/topology.ts';
-import { neverLed } from '../../src/router/controller/record-rules.ts';
+import { neverLed } from '../../src/router/controller/state/record-rules.ts';
 import type {
   Prepare,
   ReplicaReport,

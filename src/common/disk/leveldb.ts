@@ -1,7 +1,7 @@
 /**
  * Opens LevelDB: the one module that imports `level` for data, and the one place that knows its error codes
  * and property names. It owns neither keys nor ordering; `src/node/level-store.ts` and
- * `src/router/embedded-topology-store.ts` do. Checked against the LevelDB 1.20 that classic-level 3 ships
+ * `src/router/store/embedded-topology-store.ts` do. Checked against the LevelDB 1.20 that classic-level 3 ships
  * (file names below are in its `deps/leveldb`).
  */
 import { Level } from 'level';

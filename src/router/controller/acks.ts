@@ -8,7 +8,7 @@ import { RingkeepError } from '../../common/errors.ts';
 import { ACK_KEYSPACES_MAX, KEYSPACE_BYTES_MAX } from '../../common/limits.ts';
 import { ACK_DEFAULTS, type AckDefaults } from '../../common/topology.ts';
 import type { AckName } from '../../wire/protocol/index.ts';
-import { type Context, emit } from './context.ts';
+import { type Context, emit } from './state/context.ts';
 
 const NAMES: ReadonlySet<AckName> = new Set(['ACK_QUORUM', 'ACK_LEADER', 'ACK_ALL', 'ACK_DEFAULT']);
 

@@ -5,12 +5,12 @@
  */
 import { LOG_END_LOST } from '../../common/damage.ts';
 import type { Membership, NodeRecord, PartitionRecord } from '../../common/topology.ts';
-import { type Context, countLeader, emit, type PartitionState } from './context.ts';
-import { contradicts, hearPromise } from './failover.ts';
-import type { NodeState } from './nodes.ts';
-import { finishPlan } from './planner.ts';
-import { sameLeader, sameRecord, sealedReplicas } from './record-rules.ts';
-import { formerRuns, isAdmitted, isOvertaken, rollbackProblem } from './runs.ts';
+import { type Context, countLeader, emit, type PartitionState } from './state/context.ts';
+import { contradicts, hearPromise } from './leaders/failover.ts';
+import type { NodeState } from './state/nodes.ts';
+import { finishPlan } from './leaders/planned-change.ts';
+import { sameLeader, sameRecord, sealedReplicas } from './state/record-rules.ts';
+import { formerRuns, isAdmitted, isOvertaken, rollbackProblem } from './state/runs.ts';
 
 /** Collects promises, and records that the node was once pushed and that say more than ours. */
 export function hearNode(context: Context, node: NodeState): void {

@@ -12,7 +12,7 @@ import {
   REPLICATION_FACTOR_MAX,
 } from '../../common/limits.ts';
 import { type Membership, MOVE_SETTINGS, type MoveSettings, type NodeRecord } from '../../common/topology.ts';
-import { type Context, emit } from './context.ts';
+import { type Context, emit } from './state/context.ts';
 
 /** What operators change of how replicas are placed and moved. */
 export type MoveConfiguration = Partial<MoveSettings & { readonly replicationFactor: number }>;

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { ScriptedCluster } from '../../../test/support/scripted-cluster.ts';
 import { parseReplicaId } from '../../common/replica-id.ts';
-import { bootstrapRecord } from './record-rules.ts';
+import { bootstrapRecord } from './state/record-rules.ts';
 
 const THREE = ['n1', 'n2', 'n3'];
 

@@ -11,7 +11,7 @@ import type { AckDefaults, NodeRecord, PartitionRecord, Topology } from '../../c
 import type { AckName, Heartbeat, ReplicaReport, SealReply } from '../../wire/protocol/index.ts';
 import { acksOf, stepAcks, wishAck } from './acks.ts';
 import { adopt, hearNode, refuseRun, writeNodes } from './adoption.ts';
-import { balance } from './balance.ts';
+import { balance } from './leaders/balance-steps.ts';
 import { moveSettingsOf, stepConfiguration } from './cluster-settings.ts';
 import {
   type Context,
@@ -19,7 +19,7 @@ import {
   createRebalanceMemory,
   emit,
   type PartitionState,
-} from './context.ts';
+} from './state/context.ts';
 import {
   confirmHeld,
   confirmWhenEstablished,
@@ -29,19 +29,19 @@ import {
   leaderProblem,
   revoke,
   takeSealReply,
-} from './failover.ts';
-import { type Formation, stepFormation } from './formation.ts';
-import { compareFound, isContradictedByReplicas } from './found.ts';
+} from './leaders/failover.ts';
+import { type Formation, stepFormation } from './formation/formation.ts';
+import { compareFound, isContradictedByReplicas } from './formation/stale-records.ts';
 import { isGone } from './members.ts';
 import { Moves } from './moves.ts';
-import { NodeRegistry } from './nodes.ts';
-import { CONTROLLER_DEFAULTS } from './options.ts';
-import { drain, stepPlanned } from './planner.ts';
-import { adoptPlan, stepRebalance } from './rebalance.ts';
-import { stepRebuild } from './rebuild.ts';
+import { NodeRegistry } from './state/nodes.ts';
+import { CONTROLLER_DEFAULTS } from './state/options.ts';
+import { drain, stepPlanned } from './leaders/planned-change.ts';
+import { adoptPlan, stepRebalance } from './replicas/move-plan.ts';
+import { stepRebuild } from './formation/rebuild.ts';
 import { statusOf } from './status.ts';
-import { type Settled, StoreView } from './store-view.ts';
-import { leadsAlone } from './two-voters.ts';
+import { type Settled, StoreView } from './state/store-view.ts';
+import { leadsAlone } from './leaders/two-voters.ts';
 import type {
   BootstrapOptions,
   CasOutcome,
@@ -51,7 +51,7 @@ import type {
   NodeAttachment,
   StoreEntry,
   StoreKey,
-} from './types.ts';
+} from './state/store-entries.ts';
 
 /** What a controller is made with. `clusterId` names the cluster if a new one is formed; default: random. */
 export interface ControllerInput {

@@ -5,11 +5,11 @@
 import { describe, expect, it } from 'vitest';
 import { ScriptedCluster } from '../../../test/support/scripted-cluster.ts';
 import type { NodeRecord } from '../../common/topology.ts';
-import type { ClusterRecord, StoreEntry } from './types.ts';
+import type { ClusterRecord, StoreEntry } from './state/store-entries.ts';
 
 type Row = { readonly key: string; readonly revision: number; readonly value: object };
 
-/** `isEntry` of src/router/topology-store.ts as it was: a router does not start on a store with an entry that this refuses. */
+/** `isEntry` of src/router/store/topology-store.ts as it was: a router does not start on a store with an entry that this refuses. */
 function formerIsEntry(entry: Row): boolean {
   if (entry.key === 'cluster') return 'clusterId' in entry.value;
   if ('partition' in entry.value) {

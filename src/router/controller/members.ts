@@ -5,9 +5,9 @@
  */
 import { RingkeepError } from '../../common/errors.ts';
 import type { NodeRecord } from '../../common/topology.ts';
-import { type NodeLoad, overfullNodes, type VoterMove } from '../placement.ts';
-import type { Context } from './context.ts';
-import { isLost } from './rebalance.ts';
+import { type NodeLoad, overfullNodes, type VoterMove } from './replicas/placement-rule.ts';
+import type { Context } from './state/context.ts';
+import { isLost } from './replicas/move-plan.ts';
 
 /** Whether a record is only what is left of a node that was forgotten: entries of the store are never deleted. */
 export function isGone(record: Pick<NodeRecord, 'membership'> | null): boolean {

@@ -1,7 +1,7 @@
 /** What operators ask of the controller about moves of replicas, and what they are told: a facade over `rebalance.ts`. */
 import { RingkeepError } from '../../common/errors.ts';
 import type { Membership, MoveSettings } from '../../common/topology.ts';
-import type { NodeLoad, PlacementPlan, VoterMove } from '../placement.ts';
+import type { NodeLoad, PlacementPlan, VoterMove } from './replicas/placement-rule.ts';
 import { writeNodes } from './adoption.ts';
 import {
   isConfigured,
@@ -11,11 +11,11 @@ import {
   wishConfiguration,
   wishMembership,
 } from './cluster-settings.ts';
-import type { Context } from './context.ts';
-import { explainReplicas, type ReplicaChoice } from './explain.ts';
+import type { Context } from './state/context.ts';
+import { explainReplicas, type ReplicaChoice } from './replicas/explain.ts';
 import { isGone, obstacleToForget, overfullNow } from './members.ts';
-import { previewMoves, type RebalanceStatus, rebalanceStatus } from './rebalance.ts';
-import type { RebalanceRecord } from './types.ts';
+import { previewMoves, type RebalanceStatus, rebalanceStatus } from './replicas/move-plan.ts';
+import type { RebalanceRecord } from './state/store-entries.ts';
 
 /** Part of one controller run. Only once the cluster is formed. */
 export class Moves {

@@ -1,8 +1,8 @@
 /** What operators see of the controller: where it is, why a partition is not served, what is thought of each node. */
-import type { Context, PartitionState } from './context.ts';
-import type { Formation } from './formation.ts';
+import type { Context, PartitionState } from './state/context.ts';
+import type { Formation } from './formation/formation.ts';
 import { isGone } from './members.ts';
-import type { ControllerStatus, PartitionStatus } from './types.ts';
+import type { ControllerStatus, PartitionStatus } from './state/store-entries.ts';
 
 function phaseOf(state: PartitionState): PartitionStatus['phase'] {
   const { record } = state;

@@ -1,7 +1,7 @@
 /**
  * The addresses that a process has of its own: those it listens on, and those that it tells others, inside the cluster and outside.
  * They are checked before anything is made for them, for form and sense only: whether an advertised address leads anywhere is found out by who is
- * told it (src/router/address-checks.ts).
+ * told it (src/router/shell/address-checks.ts).
  * INVARIANT: nobody is ever told a wildcard.
  */
 import { isIPv4, isIPv6 } from 'node:net';
