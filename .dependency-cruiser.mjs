@@ -32,7 +32,17 @@ const DIRECTIONS = {
   },
 
   'src/router': {
+    proxy: [],
     controller: [],
+    store: ['controller'],
+    shell: ['store', 'controller'],
+  },
+
+  'src/router/controller': {
+    state: [],
+    leaders: ['state'],
+    replicas: ['leaders', 'state'],
+    formation: ['replicas', 'leaders', 'state'],
   },
 
   lab: {

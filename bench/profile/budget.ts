@@ -20,7 +20,7 @@ export type ProcessKind = 'node' | 'router' | 'client' | 'other';
 
 const MARKS: readonly (readonly [ProcessKind, RegExp])[] = [
   ['node', /\/dist\/node\/core\/leadership\.js$/],
-  ['router', /\/dist\/router\/proxy\.js$/],
+  ['router', /\/dist\/router\/proxy\/proxy\.js$/],
   ['client', /\/dist\/bench\/load\/loop\.js$/],
 ];
 

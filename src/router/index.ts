@@ -1,5 +1,6 @@
 /**
  * What a router offers to the command line and to tests that start a cluster in one process.
- * The rest of this folder is its inside: controller/ decides about leaders, proxy.ts forwards requests.
+ * The rest of this folder is its inside: proxy/ forwards requests, controller/ decides about leaders and replicas, store/ keeps
+ * what it decides, shell/ does its I/O, and router.ts puts them together.
  */
 export { type RouterFigures, type RunningRouter, startRouter } from './router.ts';

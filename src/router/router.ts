@@ -34,22 +34,29 @@ import {
   type HttpServer,
   type WireServer,
 } from '../wire/server/index.ts';
-import { AddressChecks, type AddressTrouble } from './shell/address-checks.ts';
-import { ClusterScrubs } from './shell/cluster-scrubs.ts';
-import { Controller } from './controller/controller.ts';
-import type { BootstrapOptions, ControllerOptions, ControllerStatus } from './controller/state/store-entries.ts';
-import { ControllerShell, type NodeProtocol } from './shell/controller-shell.ts';
+import {
+  type BootstrapOptions,
+  Controller,
+  type ControllerOptions,
+  type ControllerStatus,
+} from './controller/index.ts';
+import { type ProxyLimits, type ProxyStats, RequestProxy } from './proxy/index.ts';
+import { createRouterMetrics } from './router-metrics.ts';
+import {
+  AddressChecks,
+  type AddressTrouble,
+  ClusterScrubs,
+  ControllerShell,
+  type NodeProtocol,
+  TopologyWatchers,
+} from './shell/index.ts';
 import {
   type EmbeddedTopologyStore,
   type EmbeddedTopologyStoreOptions,
   isDamage,
   openEmbeddedTopologyStore,
   volatileTopologyStore,
-} from './store/embedded-topology-store.ts';
-import { RequestProxy } from './proxy/proxy.ts';
-import type { ProxyLimits, ProxyStats } from './proxy/options.ts';
-import { createRouterMetrics } from './router-metrics.ts';
-import { TopologyHub } from './shell/topology-watchers.ts';
+} from './store/index.ts';
 
 /** How a router is started. Addresses are HOST:PORT; port 0 takes a free one. */
 export interface RouterOptions {
@@ -159,7 +166,7 @@ function bootstrapOf(options: RouterOptions): BootstrapOptions {
   return { initialNodes, partitions, replicationFactor, ack };
 }
 
-class RouterShell {
+class Router {
   readonly #options: RouterOptions;
   readonly #id: string;
   readonly #protocolMax: number;
@@ -169,7 +176,7 @@ class RouterShell {
   readonly #store: EmbeddedTopologyStore;
   readonly #shell: ControllerShell;
   readonly #proxy: RequestProxy;
-  readonly #hub: TopologyHub;
+  readonly #watchers: TopologyWatchers;
   readonly #scrubs: ClusterScrubs;
   readonly #addresses: AddressChecks;
   readonly #failed: Promise<Error>;
@@ -192,12 +199,8 @@ class RouterShell {
       this.#fail = resolve;
     });
     const random = createRandom(options.surroundings?.seed ?? randomInt(2 ** 47));
-    const controller = new Controller({
-      random,
-      bootstrap,
-      ...(options.controller === undefined ? {} : { options: options.controller }),
-    });
-    this.#hub = new TopologyHub(() => this.#shell.topology());
+    const controller = new Controller({ random, bootstrap, options: options.controller ?? {} });
+    this.#watchers = new TopologyWatchers(() => this.#shell.topology());
     const addressOf = (node: Pick<NodeRecord, 'id' | 'address'>): string => this.#addressOf(node);
     const connector = this.#connector;
     this.#addresses = new AddressChecks({ connector, addressOf, log, clock: systemClock, protocolMax });
@@ -208,7 +211,7 @@ class RouterShell {
       waitingFor: () => this.#shell.status().waitingFor,
       log,
       protocolMax,
-      ...(options.limits === undefined ? {} : { limits: options.limits }),
+      limits: options.limits ?? {},
     });
     this.#scrubs = new ClusterScrubs({
       topology: () => this.#shell.topology(),
@@ -243,7 +246,7 @@ class RouterShell {
     this.#announce();
     const { httpListen } = this.#options;
     if (httpListen !== undefined) this.#http = await this.#listenHttp(httpListen, server);
-    this.#timer = setInterval(() => this.#hub.tick(), WATCHER_TICK_MS);
+    this.#timer = setInterval(() => this.#watchers.tick(), WATCHER_TICK_MS);
     this.#log.info('router_started', {
       address: server.address,
       storeId: this.#store.storeId,
@@ -315,7 +318,7 @@ class RouterShell {
   #listen(): Promise<WireServer> {
     const services = {
       keyValue: this.#proxy,
-      topology: this.#hub,
+      topology: this.#watchers,
       control: this.#shell,
       admin: this.#admin(),
     };
@@ -345,7 +348,7 @@ class RouterShell {
       counts: () => this.#shell.counts(),
       moves: () => this.#shell.moveStatus(),
       server: () => server.stats(),
-      watchers: () => this.#hub.watchers,
+      watchers: () => this.#watchers.watchers,
     });
     const health = (): Health => {
       const { mode, waitingFor } = this.#shell.status();
@@ -360,7 +363,7 @@ class RouterShell {
     const first = this.#topology === null;
     this.#topology = topology;
     this.#proxy.applyTopology(topology);
-    this.#hub.broadcast(topology);
+    this.#watchers.broadcast(topology);
     this.#options.surroundings?.onTopology(topology);
     if (first) this.#announce();
   }
@@ -421,7 +424,7 @@ class RouterShell {
       protocols: this.#shell.nodeProtocols(),
       addressTroubles: this.#addresses.troubles(),
       proxy: this.#proxy.stats(),
-      watchers: this.#hub.watchers,
+      watchers: this.#watchers.watchers,
     };
     return {
       topology: this.#shell.topology(),
@@ -445,17 +448,17 @@ export async function startRouter(options: RouterOptions): Promise<RunningRouter
     options.log ??
     createLog({ process: 'router', ...(options.logLevel === undefined ? {} : { level: options.logLevel }) })
   ).with({ node: options.id ?? 'router' });
-  let shell: RouterShell | undefined;
+  let router: Router | undefined;
   const store = options.surroundings?.inMemory
     ? volatileTopologyStore()
     : await openStore(options.dataDirectory, log, {
-        onFailed: (cause) => shell?.failStop(new FailStop('the topology store cannot be written', cause)),
+        onFailed: (cause) => router?.failStop(new FailStop('the topology store cannot be written', cause)),
       });
-  shell = new RouterShell(options, bootstrap, store, log);
+  router = new Router(options, bootstrap, store, log);
   try {
-    return await shell.start();
+    return await router.start();
   } catch (error) {
-    await shell.stop(0);
+    await router.stop(0);
     throw error;
   }
 }

@@ -14,7 +14,12 @@ import { createRandom } from '../../src/common/random.ts';
 import type { NodeRecord, PartitionRecord } from '../../src/common/topology.ts';
 import type { StoreChange, StoreEntry, StoreKey } from '../../src/router/controller/state/store-entries.ts';
 import { openEmbeddedTopologyStore } from '../../src/router/store/embedded-topology-store.ts';
-import type { CasAnswer, StoreCommit, StoreState, TopologyStore } from '../../src/router/store/topology-store.ts';
+import type {
+  CasAnswer,
+  StoreCommit,
+  StoreState,
+  TopologyStore,
+} from '../../src/router/store/topology-store.ts';
 import { type Fate, SimTopologyStore, type SimTopologyStoreOptions } from '../sim/sim-topology-store.ts';
 import { selfRunningWorld, temporaryDirectory } from './callbacks.ts';
 

@@ -5,7 +5,7 @@ import fc from 'fast-check';
 import { RingkeepError } from '../../src/common/errors.ts';
 import { decodeEntry, encodeEntry, UnknownEntryError } from '../../src/node/core/entry.ts';
 import { checkClient, checkRequest, handleOf, partitionFor } from '../../src/node/core/requests.ts';
-import { checkForwarded } from '../../src/router/proxy/forward.ts';
+import { checkForwarded } from '../../src/router/proxy/proxy.ts';
 import { failureCodec, hotCodecs, services } from '../../src/wire/codecs/schema.ts';
 import { fromFailure } from '../../src/wire/protocol/failure.ts';
 import { answerHello, makeHello } from '../../src/wire/protocol/handshake.ts';

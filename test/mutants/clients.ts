@@ -75,7 +75,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'a router tells a write whose connection broke that it was not applied',
     breaks: ['G5', 11],
-    edits: [{ in: 'RequestProxy.lost', call: 'isWrite', to: 'false' }],
+    edits: [{ in: 'Dispatcher.lost', call: 'isWrite', to: 'false' }],
     test: 'leaves a sent write unknown and a read not applied when its connection breaks',
   },
   {

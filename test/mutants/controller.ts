@@ -72,7 +72,7 @@ export const CONTROLLER_MUTANTS: readonly Mutant[] = [
       {
         in: 'sendSeals',
         call: 'sealedReplicas',
-        to: '$.filter(({ id }) => id !== state.plan?.leader.replica)',
+        to: '$.filter(({ id }) => id !== state.change?.leader.replica)',
       },
       { in: 'awaitsOldLeader', returns: 'false' },
     ],
@@ -87,7 +87,7 @@ export const CONTROLLER_MUTANTS: readonly Mutant[] = [
   {
     name: 'a voter is given up though another one has died since it was chosen',
     breaks: ['G7'],
-    edits: [{ in: 'illVoter', returns: 'null' }],
+    edits: [{ in: 'unhealthyVoter', returns: 'null' }],
     test: 'not while another one is dead',
   },
 ];

@@ -4,7 +4,7 @@
  * It takes no part in what the messages mean.
  */
 import type { Topology } from '../../src/common/topology.ts';
-import type { NodeAttachment } from '../../src/router/controller/state/store-entries.ts';
+import type { NodeAttachment } from '../../src/router/controller/state/nodes.ts';
 import type { Heartbeat, Prepare, ReplicaReport, Seal, SealReply } from '../../src/wire/protocol/messages.ts';
 import type { Connection, Network } from './network.ts';
 

@@ -6,8 +6,8 @@
 
 import type { Topology } from '../../src/common/topology.ts';
 import { Controller } from '../../src/router/controller/controller.ts';
-import type { RebalanceStatus } from '../../src/router/controller/replicas/move-plan.ts';
-import type { BootstrapOptions, ControllerOptions } from '../../src/router/controller/state/store-entries.ts';
+import type { PlanStatus } from '../../src/router/controller/replicas/move-status.ts';
+import type { BootstrapOptions, ControllerOptions } from '../../src/router/controller/state/options.ts';
 import type { StoreCommit, TopologyStore } from '../../src/router/store/topology-store.ts';
 import type { ControlLinks, ToController } from './control-links.ts';
 import type { SimNode } from './sim-node.ts';
@@ -118,7 +118,7 @@ export class SimController {
   }
 
   /** How the moves stand; null: it cannot say. */
-  rebalance(): RebalanceStatus | null {
+  rebalance(): PlanStatus | null {
     return this.core?.formed === true ? this.core.moves.status(this.around.world.now) : null;
   }
 

@@ -14,7 +14,7 @@ import type { Effects } from '../../src/node/core/effects.ts';
 import { NodeCore } from '../../src/node/core/node-core.ts';
 import type { Wal } from '../../src/node/wal/types.ts';
 import { type OpenedWal, openWal } from '../../src/node/wal/wal.ts';
-import type { NodeAttachment } from '../../src/router/controller/state/store-entries.ts';
+import type { NodeAttachment } from '../../src/router/controller/state/nodes.ts';
 import type { Reply, Request } from '../../src/wire/protocol/messages.ts';
 import type { PeerMessage } from '../../src/wire/protocol/peer-messages.ts';
 import type { ClientChecks } from './client-checks.ts';

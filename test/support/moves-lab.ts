@@ -1,7 +1,7 @@
 /** A scripted cluster whose replicas are moved, for the tests of plans. */
 import type { PartitionRecord } from '../../src/common/topology.ts';
 import type { Controller } from '../../src/router/controller/controller.ts';
-import type { ControllerOptions } from '../../src/router/controller/state/store-entries.ts';
+import type { ControllerOptions } from '../../src/router/controller/state/options.ts';
 import { ScriptedCluster } from './scripted-cluster.ts';
 
 export const THREE = ['n1', 'n2', 'n3'];

@@ -3,8 +3,8 @@
 import { partitionOf } from '../../src/common/hash.ts';
 import { silentLog } from '../../src/common/log.ts';
 import type { NodeRecord, PartitionRecord, Topology } from '../../src/common/topology.ts';
-import { RequestProxy } from '../../src/router/proxy/proxy.ts';
 import type { ProxyOptions } from '../../src/router/proxy/options.ts';
+import { RequestProxy } from '../../src/router/proxy/proxy.ts';
 import { grpcConnector } from '../../src/wire/dial/connections.ts';
 import { NO_DETAILS } from '../../src/wire/protocol/failure.ts';
 import type { Failure, Reply, Request } from '../../src/wire/protocol/messages.ts';

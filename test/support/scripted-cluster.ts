@@ -7,7 +7,8 @@ import { assert } from '../../src/common/errors.ts';
 import { createRandom } from '../../src/common/random.ts';
 import { type AckLevel, type PartitionRecord, quorumSize } from '../../src/common/topology.ts';
 import { Controller } from '../../src/router/controller/controller.ts';
-import type { ControllerEvent, ControllerOptions, Effects } from '../../src/router/controller/state/store-entries.ts';
+import type { ControllerEvent, Effects } from '../../src/router/controller/state/effects.ts';
+import type { ControllerOptions } from '../../src/router/controller/state/options.ts';
 import { type Entry, type FakeReplica, nextSerial, ScriptedNode } from './scripted-node.ts';
 import { ScriptedStore } from './scripted-store.ts';
 

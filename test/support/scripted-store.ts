@@ -4,8 +4,13 @@
  */
 import { assert } from '../../src/common/errors.ts';
 import type { Leader, PartitionRecord } from '../../src/common/topology.ts';
-import { checkRebuilt, sameLeader, transitionProblem } from '../../src/router/controller/state/record-rules.ts';
-import type { CasEffect, CasOutcome, StoreEntry, StoreKey } from '../../src/router/controller/state/store-entries.ts';
+import type { CasEffect, CasOutcome } from '../../src/router/controller/state/effects.ts';
+import {
+  checkRebuilt,
+  sameLeader,
+  transitionProblem,
+} from '../../src/router/controller/state/record-rules.ts';
+import type { StoreEntry, StoreKey } from '../../src/router/controller/state/store-entries.ts';
 
 /** What the next compare-and-swaps do; 'lost' and 'landed' both answer "unknown". */
 export type Script = 'ok' | 'lost' | 'landed';

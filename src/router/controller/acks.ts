@@ -1,14 +1,14 @@
 /**
  * The defaults of acknowledgement, of the cluster and of keyspaces: a part of the cluster record, changed at an operator's
- * word. What somebody wishes is remembered until the store has it; leaders hear of it by the push that follows.
+ * word. An order is remembered until the store has it; leaders hear of it by the push that follows.
  * INVARIANT: only what the store has confirmed is told to anybody.
- * Not here: what a level means, and who looks the default of a write up (src/node/core/requests.ts).
+ * Not here: what a level means, and who looks the default of a write up (the leader).
  */
 import { RingkeepError } from '../../common/errors.ts';
 import { ACK_KEYSPACES_MAX, KEYSPACE_BYTES_MAX } from '../../common/limits.ts';
 import { ACK_DEFAULTS, type AckDefaults } from '../../common/topology.ts';
 import type { AckName } from '../../wire/protocol/index.ts';
-import { type Context, emit } from './state/context.ts';
+import { type Context, emit } from './state/index.ts';
 
 const NAMES: ReadonlySet<AckName> = new Set(['ACK_QUORUM', 'ACK_LEADER', 'ACK_ALL', 'ACK_DEFAULT']);
 
@@ -21,14 +21,9 @@ export function withAck(acks: AckDefaults, keyspace: string, ack: AckName): AckD
   return { ...acks, keyspaces };
 }
 
-/** Returns the confirmed defaults. */
-export function acksOf({ store }: Context): AckDefaults {
-  return store.cluster()?.acks ?? ACK_DEFAULTS;
-}
-
-function wished(context: Context): AckDefaults {
-  let acks = acksOf(context);
-  for (const [keyspace, ack] of context.ackWishes) acks = withAck(acks, keyspace, ack);
+function orderedAcks(context: Context): AckDefaults {
+  let acks = context.store.acks();
+  for (const [keyspace, ack] of context.pending.acks) acks = withAck(acks, keyspace, ack);
   return acks;
 }
 
@@ -36,28 +31,28 @@ function wished(context: Context): AckDefaults {
  * Remembers a change that is to be stored; a later one of the same keyspace replaces it.
  * @throws RingkeepError INVALID_ARGUMENT if there is no such level, the name is too long, or too many keyspaces have one
  */
-export function wishAck(context: Context, keyspace: string, ack: AckName): void {
+export function requestAck(context: Context, keyspace: string, ack: AckName): void {
   const refuse = (text: string): never => {
     throw new RingkeepError('INVALID_ARGUMENT', text);
   };
   if (!NAMES.has(ack)) refuse('unknown acknowledgement level');
   if (Buffer.byteLength(keyspace) > KEYSPACE_BYTES_MAX)
     refuse(`a keyspace name has at most ${KEYSPACE_BYTES_MAX} bytes`);
-  if (withAck(wished(context), keyspace, ack).keyspaces.length > ACK_KEYSPACES_MAX)
+  if (withAck(orderedAcks(context), keyspace, ack).keyspaces.length > ACK_KEYSPACES_MAX)
     refuse(`at most ${ACK_KEYSPACES_MAX} keyspaces have a default of their own`);
-  context.ackWishes.set(keyspace, ack);
+  context.pending.acks.set(keyspace, ack);
 }
 
-/** Writes what is wished, if the cluster record is free; forgets the wishes once it holds them. */
+/** Writes what is ordered, if the cluster record is free; forgets the orders once it holds them. */
 export function stepAcks(context: Context): void {
-  const { store, ackWishes } = context;
+  const { store, pending } = context;
   const cluster = store.cluster();
-  if (ackWishes.size === 0 || cluster === null || store.busy('cluster')) return;
-  const acks = wished(context);
-  if (JSON.stringify(acks) === JSON.stringify(acksOf(context))) {
-    ackWishes.clear();
+  if (pending.acks.size === 0 || cluster === null || store.busy('cluster')) return;
+  const acks = orderedAcks(context);
+  if (JSON.stringify(acks) === JSON.stringify(context.store.acks())) {
+    pending.acks.clear();
     return;
   }
   emit(context, 'info', 'ack_defaults_set', { cluster: acks.cluster, keyspaces: acks.keyspaces.length });
-  store.write([{ key: 'cluster', revision: store.revisionOf('cluster') + 1, value: { ...cluster, acks } }]);
+  store.writeCluster({ ...cluster, acks });
 }

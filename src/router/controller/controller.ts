@@ -1,5 +1,5 @@
 /**
- * The controller core: the facade over failover, planned changes, formation and rebuild. Pure and synchronous: every
+ * The controller core: takes what nodes, the store and the clock say, and steps what is due. Pure and synchronous: every
  * input takes the monotonic time in ms and may add effects; the shell drains them with `take` after each input.
  * It may be one of several that believe themselves to be the controller: the store's compare-and-swap settles every
  * question, and what this one remembers can be lost at any time.
@@ -9,49 +9,32 @@ import { assert } from '../../common/errors.ts';
 import type { Random } from '../../common/random.ts';
 import type { AckDefaults, NodeRecord, PartitionRecord, Topology } from '../../common/topology.ts';
 import type { AckName, Heartbeat, ReplicaReport, SealReply } from '../../wire/protocol/index.ts';
-import { acksOf, stepAcks, wishAck } from './acks.ts';
-import { adopt, hearNode, refuseRun, writeNodes } from './adoption.ts';
-import { balance } from './leaders/balance-steps.ts';
-import { moveSettingsOf, stepConfiguration } from './cluster-settings.ts';
+import { requestAck, stepAcks } from './acks.ts';
+import { adopt, hearNode } from './adoption.ts';
+import { type Formation, stepFormation } from './formation/index.ts';
+import { balanceLeaders, drainLeaders, takeSealReply } from './leaders/index.ts';
+import { stepPartition } from './partition-steps.ts';
+import { adoptMovePlan, MoveOrders, stepConfiguration, stepMovePlan } from './replicas/index.ts';
 import {
-  type Context,
-  createPartitionState,
-  createRebalanceMemory,
+  type BootstrapOptions,
+  type CasOutcome,
+  CONTROLLER_DEFAULTS,
+  Context,
+  type ControllerOptions,
+  type Effects,
   emit,
-  type PartitionState,
-} from './state/context.ts';
-import {
-  confirmHeld,
-  confirmWhenEstablished,
-  failOver,
   hearPromise,
-  isContradicted,
-  leaderProblem,
-  revoke,
-  takeSealReply,
-} from './leaders/failover.ts';
-import { type Formation, stepFormation } from './formation/formation.ts';
-import { compareFound, isContradictedByReplicas } from './formation/stale-records.ts';
-import { isGone } from './members.ts';
-import { Moves } from './moves.ts';
-import { NodeRegistry } from './state/nodes.ts';
-import { CONTROLLER_DEFAULTS } from './state/options.ts';
-import { drain, stepPlanned } from './leaders/planned-change.ts';
-import { adoptPlan, stepRebalance } from './replicas/move-plan.ts';
-import { stepRebuild } from './formation/rebuild.ts';
-import { statusOf } from './status.ts';
-import { type Settled, StoreView } from './state/store-view.ts';
-import { leadsAlone } from './leaders/two-voters.ts';
-import type {
-  BootstrapOptions,
-  CasOutcome,
-  ControllerOptions,
-  ControllerStatus,
-  Effects,
-  NodeAttachment,
-  StoreEntry,
-  StoreKey,
-} from './state/store-entries.ts';
+  isGone,
+  type NodeAttachment,
+  Outbox,
+  PartitionState,
+  refuseRun,
+  type Settled,
+  type StoreEntry,
+  type StoreKey,
+  writeNodes,
+} from './state/index.ts';
+import { type ControllerStatus, statusOf } from './status.ts';
 
 /** What a controller is made with. `clusterId` names the cluster if a new one is formed; default: random. */
 export interface ControllerInput {
@@ -62,7 +45,7 @@ export interface ControllerInput {
 }
 
 /** What a node says after its first message. */
-export interface NodeWords {
+export interface NodeUpdate {
   readonly heartbeat?: Heartbeat | null;
   readonly sealReplies?: readonly SealReply[];
   readonly reports?: readonly ReplicaReport[];
@@ -71,39 +54,16 @@ export interface NodeWords {
 /** One controller run. `load` comes first. */
 export class Controller {
   /** For operators. */
-  readonly moves: Moves;
+  readonly moves: MoveOrders;
   readonly #context: Context;
   readonly #newClusterId: string;
   #formation: Formation = { mode: 'starting', waitingFor: 'the topology store' };
 
   constructor(input: ControllerInput) {
-    const options: ControllerOptions = {
-      ...CONTROLLER_DEFAULTS,
-      ...input.options,
-      bootstrap: input.bootstrap,
-    };
+    const options = { ...CONTROLLER_DEFAULTS, ...input.options, bootstrap: input.bootstrap };
     this.#newClusterId = input.clusterId ?? input.random.id();
-    this.#context = {
-      options,
-      random: input.random,
-      nodes: new NodeRegistry(options.detector),
-      store: new StoreView(),
-      partitions: new Map(),
-      leaderCounts: new Map(),
-      loadLookedAt: Number.NEGATIVE_INFINITY,
-      quietSince: 0,
-      dirtyRecords: new Set(),
-      dirtyNodes: new Set(),
-      dirtyCluster: false,
-      ackWishes: new Map(),
-      wishes: { membership: new Map(), configuration: {}, plan: false, abort: false },
-      rebalance: createRebalanceMemory(),
-      seals: [],
-      prepares: [],
-      events: [],
-      rejections: [],
-    };
-    this.moves = new Moves(this.#context);
+    this.#context = new Context(options, input.random);
+    this.moves = new MoveOrders(this.#context);
   }
 
   /** Takes the whole store, read linearizably. Once, before anything else. */
@@ -128,13 +88,9 @@ export class Controller {
     this.#context.nodes.attach(now, id, attachment, this.#context.store.node(id)?.run ?? '');
     this.#context.quietSince = now;
     const { incarnation, boot } = attachment;
-    emit(this.#context, 'info', 'node_attached', {
-      node: id,
-      incarnation,
-      boot,
-      replicas: attachment.reports.length,
-    });
-    if (this.#formation.mode === 'active') hearNode(this.#context, this.#context.nodes.get(id)!);
+    const replicas = attachment.reports.length;
+    emit(this.#context, 'info', 'node_attached', { node: id, incarnation, boot, replicas });
+    if (this.formed) hearNode(this.#context, this.#context.nodes.get(id)!);
     this.#step(now);
   }
 
@@ -145,29 +101,29 @@ export class Controller {
   }
 
   /** Takes what an attached node says. */
-  nodeMessage(now: number, id: string, words: NodeWords): void {
+  nodeMessage(now: number, id: string, update: NodeUpdate): void {
     if (this.#context.nodes.get(id)?.attached !== true) return;
     const touched = new Set<number>();
-    if (words.heartbeat) {
+    if (update.heartbeat) {
       const drained = this.#context.nodes.isDraining(id);
-      this.#context.nodes.heartbeat(now, id, words.heartbeat);
-      if (drained !== words.heartbeat.draining) {
-        emit(this.#context, 'info', 'node_draining', { node: id, draining: words.heartbeat.draining });
-        this.#planAll(now);
+      this.#context.nodes.heartbeat(now, id, update.heartbeat);
+      if (drained !== update.heartbeat.draining) {
+        emit(this.#context, 'info', 'node_draining', { node: id, draining: update.heartbeat.draining });
+        this.#handOver(now);
       }
     }
-    for (const report of words.reports ?? []) {
+    for (const report of update.reports ?? []) {
       this.#context.nodes.report(id, report);
       const state = this.#context.partitions.get(report.partition);
       if (state !== undefined) hearPromise(state, report.promiseEpoch);
       touched.add(report.partition);
     }
-    for (const reply of words.sealReplies ?? []) {
+    for (const reply of update.sealReplies ?? []) {
       const state = this.#context.partitions.get(reply.partition);
       if (state !== undefined) takeSealReply(this.#context, state, id, reply);
       touched.add(reply.partition);
     }
-    if (this.#formation.mode === 'active') this.#stepPartitions(now, touched);
+    if (this.formed) this.#stepPartitions(now, touched);
   }
 
   /** Takes the answer to a compare-and-swap. */
@@ -193,7 +149,7 @@ export class Controller {
     if (state === undefined || record === null || record === undefined) return false;
     const from = record.voters.find((voter) => voter.id === replica)?.node;
     if (from === undefined || record.voters.some((voter) => voter.node === toNode)) return false;
-    state.move = { from, to: toNode };
+    state.move = { partition, from, to: toNode };
     return true;
   }
 
@@ -203,13 +159,13 @@ export class Controller {
    * @throws RingkeepError INVALID_ARGUMENT
    */
   setAck(keyspace: string, ack: AckName): void {
-    wishAck(this.#context, keyspace, ack);
+    requestAck(this.#context, keyspace, ack);
     stepAcks(this.#context);
   }
 
   /** The confirmed default levels, or null while a change of them is on its way to the store. */
   get acks(): AckDefaults | null {
-    return this.#context.ackWishes.size > 0 ? null : acksOf(this.#context);
+    return this.#context.pending.acks.size > 0 ? null : this.#context.store.acks();
   }
 
   /** To be called every few tens of ms: liveness, deadlines, resends, planned changes. */
@@ -218,11 +174,8 @@ export class Controller {
     this.#context.store.tick(now);
     for (const { node, verdict } of this.#context.nodes.tick(now)) {
       this.#context.quietSince = now;
-      const level = verdict.alive ? 'info' : 'warn';
-      emit(this.#context, level, verdict.alive ? 'node_alive' : 'node_dead', {
-        node,
-        reason: verdict.reason,
-      });
+      const { alive, reason } = verdict;
+      emit(this.#context, alive ? 'info' : 'warn', alive ? 'node_alive' : 'node_dead', { node, reason });
     }
     this.#step(now);
   }
@@ -244,26 +197,15 @@ export class Controller {
 
   /** Drains the effects. A push must reach a node's stream before the Seals and Prepares beside it. */
   take(): Effects {
-    const { store, seals, prepares, events, rejections } = this.#context;
-    const effects: Effects = {
-      ...store.take(),
-      seals,
-      prepares,
-      events,
-      push: this.#takePush(),
-      rejections,
-    };
-    this.#context.seals = [];
-    this.#context.prepares = [];
-    this.#context.events = [];
-    this.#context.rejections = [];
-    return effects;
+    const { store, outbox } = this.#context;
+    this.#context.outbox = new Outbox();
+    return { ...store.take(), ...outbox, push: this.#takePush() };
   }
 
   #belongs(id: string, node: { clusterId: string }, clusterId: string): boolean {
     if (node.clusterId === '' || node.clusterId === clusterId) return true;
     const message = `this cluster is ${clusterId}, the node belongs to ${node.clusterId}`;
-    this.#context.rejections.push({ node: id, code: 'WRONG_CLUSTER', message });
+    this.#context.outbox.rejections.push({ node: id, code: 'WRONG_CLUSTER', message });
     emit(this.#context, 'error', 'node_of_another_cluster', { node: id, clusterId: node.clusterId });
     return false;
   }
@@ -271,7 +213,7 @@ export class Controller {
   #takePush(): Topology | null {
     const { store, dirtyRecords, dirtyNodes, dirtyCluster } = this.#context;
     const isDirty = dirtyCluster || dirtyRecords.size + dirtyNodes.size > 0;
-    if (this.#formation.mode !== 'active' || !isDirty) return null;
+    if (!this.formed || !isDirty) return null;
     const records = [...dirtyRecords].map((partition) => store.partition(partition));
     const nodes = [...dirtyNodes].map((id) => store.node(id));
     dirtyRecords.clear();
@@ -292,8 +234,8 @@ export class Controller {
       full,
       nodes,
       records: cluster === null ? [] : records,
-      acks: acksOf(this.#context),
-      moves: moveSettingsOf(this.#context),
+      acks: this.#context.store.acks(),
+      moves: this.#context.store.moveSettings(),
     };
   }
 
@@ -311,27 +253,19 @@ export class Controller {
       this.#context.dirtyNodes.add(node.id);
     }
     for (let partition = 0; partition < cluster.partitions; partition += 1) {
-      const state = createPartitionState(partition);
+      const state = new PartitionState(partition);
       partitions.set(partition, state);
-      const record = store.partition(partition);
-      adopt(this.#context, state, record, now);
-      // A record that is missing beside the cluster record was lost.
-      state.rebuilding = record === null;
+      // A record that is missing beside the cluster record was lost, and is rebuilt.
+      adopt(this.#context, state, store.partition(partition), now);
     }
-    adoptPlan(this.#context);
+    adoptMovePlan(this.#context);
     for (const node of nodes.attached()) hearNode(this.#context, node);
   }
 
   #settle(now: number, settled: Settled | null, read: boolean): void {
     if (settled === null) return;
-    const touched = settled.keys.map((key) => this.#settleKey(now, key, read));
-    if (this.#formation.mode === 'active') {
-      this.#stepPartitions(
-        now,
-        touched.filter((partition) => partition !== null),
-      );
-      return;
-    }
+    const touched = settled.keys.flatMap((key) => this.#settleKey(now, key, read) ?? []);
+    if (this.formed) return this.#stepPartitions(now, touched);
     if (this.#context.store.cluster() !== null) this.#activate(now);
     this.#step(now);
   }
@@ -347,7 +281,7 @@ export class Controller {
       this.#context.dirtyCluster = true;
       stepAcks(this.#context);
       stepConfiguration(this.#context);
-      if (this.#formation.mode === 'active') adoptPlan(this.#context);
+      if (this.formed) adoptMovePlan(this.#context);
     }
     if (!key.startsWith('partition/')) return null;
     const state = this.#context.partitions.get(Number(key.slice('partition/'.length)));
@@ -360,7 +294,7 @@ export class Controller {
 
   /** Everything that may be due. */
   #step(now: number): void {
-    if (this.#formation.mode !== 'active') {
+    if (!this.formed) {
       const before = this.#formation;
       this.#formation = stepFormation(this.#context, this.#newClusterId);
       if (this.#formation.mode === 'fatal' && before.mode !== 'fatal') {
@@ -371,68 +305,22 @@ export class Controller {
     writeNodes(this.#context, now);
     stepAcks(this.#context);
     stepConfiguration(this.#context);
-    stepRebalance(this.#context, now);
+    stepMovePlan(this.#context, now);
     this.#stepPartitions(now, this.#context.partitions.keys());
-    this.#planAll(now);
+    this.#handOver(now);
   }
 
-  #planAll(now: number): void {
-    if (this.#formation.mode !== 'active') return;
-    drain(this.#context, now);
-    balance(this.#context, now);
+  #handOver(now: number): void {
+    if (!this.formed) return;
+    drainLeaders(this.#context, now);
+    balanceLeaders(this.#context, now);
   }
 
   #stepPartitions(now: number, partitions: Iterable<number>): void {
     for (const partition of partitions) {
       const state = this.#context.partitions.get(partition);
       if (state !== undefined && !this.#context.store.busy(`partition/${partition}`))
-        this.#stepPartition(now, state);
-    }
-  }
-
-  #stepPartition(now: number, state: PartitionState): void {
-    const { record } = state;
-    if (record === null || state.rebuilding) {
-      stepRebuild(this.#context, state);
-      return;
-    }
-    if (isContradicted(state) || isContradictedByReplicas(this.#context, state)) {
-      if (state.verifiedRevision !== record.revision) {
-        this.#context.store.read([`partition/${state.partition}`]);
-        return;
-      }
-      emit(this.#context, 'error', 'store_has_forgotten', {
-        partition: state.partition,
-        epoch: record.epoch,
-      });
-      state.rebuilding = true;
-      stepRebuild(this.#context, state);
-      return;
-    }
-    const problem = record.leader === null ? '' : leaderProblem(this.#context, state, now);
-    const unheard = compareFound(this.#context, state);
-    if (unheard !== '') {
-      if (record.leader === null || problem !== '') state.unavailable = unheard;
-      return;
-    }
-    if (record.leader === null) {
-      revoke(this.#context, state, now);
-      return;
-    }
-    if (problem !== '') {
-      if (!confirmHeld(this.#context, state)) failOver(this.#context, state, now, problem);
-      return;
-    }
-    if (record.established) {
-      stepPlanned(this.#context, state, now);
-      return;
-    }
-    if (confirmWhenEstablished(this.#context, state)) return;
-    if (leadsAlone(this.#context, record)) {
-      state.unavailable = `one of two voters is lost; ${record.leader.node} fills a new replica`;
-      stepPlanned(this.#context, state, now);
-    } else {
-      state.unavailable = `waiting for ${record.leader.node} to commit in epoch ${record.epoch}`;
+        stepPartition(this.#context, state, now);
     }
   }
 }

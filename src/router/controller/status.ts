@@ -1,8 +1,27 @@
 /** What operators see of the controller: where it is, why a partition is not served, what is thought of each node. */
-import type { Context, PartitionState } from './state/context.ts';
-import type { Formation } from './formation/formation.ts';
-import { isGone } from './members.ts';
-import type { ControllerStatus, PartitionStatus } from './state/store-entries.ts';
+import type { Formation } from './formation/index.ts';
+import { type Context, isGone, type PartitionState } from './state/index.ts';
+
+/** Why a partition has no established leader, or the empty text. */
+export interface PartitionStatus {
+  readonly partition: number;
+  readonly phase: 'reserving' | 'revoking' | 'propagating' | 'established' | 'preparing' | 'rebuilding';
+  readonly unavailable: string;
+}
+
+/** For operators: /status, the CLI, health. */
+export interface ControllerStatus extends Formation {
+  readonly partitions: readonly PartitionStatus[];
+  readonly nodes: readonly {
+    readonly id: string;
+    readonly alive: boolean;
+    readonly reason: string;
+    readonly phi: number;
+    readonly draining: boolean;
+    readonly diskFull: boolean;
+    readonly leaders: number;
+  }[];
+}
 
 function phaseOf(state: PartitionState): PartitionStatus['phase'] {
   const { record } = state;
@@ -10,7 +29,7 @@ function phaseOf(state: PartitionState): PartitionStatus['phase'] {
   if (record.epoch === 0) return 'reserving';
   if (record.leader === null) return 'revoking';
   if (!record.established) return 'propagating';
-  return state.plan === null ? 'established' : 'preparing';
+  return state.change === null ? 'established' : 'preparing';
 }
 
 function shownIds({ nodes, store }: Context): string[] {
@@ -20,8 +39,7 @@ function shownIds({ nodes, store }: Context): string[] {
 /** Returns the status; `unavailable` is empty for every partition with an established leader that nothing speaks against. */
 export function statusOf(context: Context, formation: Formation): ControllerStatus {
   return {
-    mode: formation.mode,
-    waitingFor: formation.waitingFor,
+    ...formation,
     partitions: [...context.partitions.values()].map((state) => ({
       partition: state.partition,
       phase: phaseOf(state),

@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { putRequest } from '../../../test/support/wire.ts';
 import type { Request } from '../../wire/protocol/messages.ts';
-import { createForward, detach, FORWARDS_MAX, forwardAgain } from './forward.ts';
+import { detach, FORWARDS_MAX, forwardAgain } from './forward.ts';
+import { createForward } from './proxy.ts';
 import type { Route } from './routing.ts';
 
 const sent = { attempts: 1, node: 'n1', epoch: 5, deadline: 1_000 };

@@ -1,12 +1,12 @@
 /**
- * The router's way to one node: one session, opened again whenever it ends, and the queue in front of it. It decides
- * nothing: what a reply or a lost connection means for a request is its host's.
+ * The router's way to one node: one stream, opened again whenever it ends, and the queue in front of it. It decides
+ * nothing: what a reply or a lost connection means for a request is the dispatcher's.
  * INVARIANT: never more requests without an end mark than the node's welcome allows, abandoned ones included.
  * INVARIANT: a request goes to no node that would pass over a part of it: count an increment of a sub-counter at home, tell more than a range.
- * INVARIANT: a request is handed to a session only after its welcome; what waits in the queue has not left this process.
+ * INVARIANT: a request is handed to a stream only after its welcome; what waits in the queue has not left this process.
  */
 import type { Clock } from '../../common/clock.ts';
-import { assert, RingkeepError } from '../../common/errors.ts';
+import { assert, type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import type { Log } from '../../common/log.ts';
 import { type ConnectionSignals, type Reconnecting, reconnecting } from '../../wire/dial/index.ts';
 import {
@@ -17,39 +17,38 @@ import {
   sinceProtocol,
   type Welcome,
 } from '../../wire/protocol/index.ts';
-import type { Forward } from './forward.ts';
+import { type Forward, failureReply } from './forward.ts';
 
 /** Told what becomes of requests. */
-export interface NodeLinkHost {
-  /** A reply to a sent request; after the one with `end` the link knows the request no more. */
-  replied(forward: Forward, reply: Reply, link: NodeLink): void;
+export interface LaneEvents {
+  /** A reply to a sent request; after the one with `end` the lane knows the request no more. */
+  replied(forward: Forward, reply: Reply): void;
   /** All replies of one message have been told. */
   repliesEnded(): void;
   /** It was sent and its connection has ended. */
-  lost(forward: Forward, link: NodeLink): void;
-  /** Its time was over before it could be sent. */
-  expired(forward: Forward): void;
-  /** It cannot be sent: the transport refuses it, or the node would not know what it is. */
-  unsendable(forward: Forward, error: RingkeepError): void;
+  lost(forward: Forward): void;
+  /** It cannot be sent: its time is over, the transport refuses it, or the node would not know what it is. */
+  unsent(forward: Forward, reply: Reply): void;
 }
 
-export interface NodeLinkOptions {
+interface LaneOptions {
   readonly node: string;
   readonly address: string;
   readonly connector: Pick<Connector, 'openSession'>;
   readonly hello: Hello;
-  readonly host: NodeLinkHost;
+  readonly events: LaneEvents;
   readonly log: Log;
   readonly clock: Clock;
 }
 
-export class NodeLink {
+/** The way to one node. Starts to connect at once. */
+export class Lane {
   readonly node: string;
   readonly address: string;
-  readonly #options: NodeLinkOptions;
+  readonly #options: LaneOptions;
   readonly #connection: Reconnecting<Session>;
-  /** The welcomed session. */
-  #session: Session | null = null;
+  /** The welcomed stream. */
+  #stream: Session | null = null;
   #credit = 0;
   #protocol = 0;
   #goneAway = false;
@@ -63,8 +62,7 @@ export class NodeLink {
   #trouble = 'not connected yet';
   #stopped = false;
 
-  /** Starts to connect at once. */
-  constructor(options: NodeLinkOptions) {
+  constructor(options: LaneOptions) {
     this.#options = options;
     this.node = options.node;
     this.address = options.address;
@@ -73,7 +71,7 @@ export class NodeLink {
 
   /** Takes requests at present. */
   get ready(): boolean {
-    return this.#session !== null && !this.#goneAway;
+    return this.#stream !== null && !this.#goneAway;
   }
 
   /** Longest value that the node takes, as it said last; 0 before it has said so. */
@@ -109,11 +107,11 @@ export class NodeLink {
 
   /** Sends from the queue what credit and connection allow; what has no time left ends here. */
   pump(now: number): void {
-    const session = this.#session;
-    if (session === null || this.#goneAway) return;
+    const stream = this.#stream;
+    if (stream === null || this.#goneAway) return;
     while (this.#head < this.#queue.length && this.#sent.size < this.#credit) {
       const forward = this.#queue[this.#head]!;
-      if (forward.state === 'queued' && !this.#send(session, forward, now)) return;
+      if (forward.state === 'queued' && !this.#send(stream, forward, now)) return;
       this.#head += 1;
     }
     if (this.#head === this.#queue.length && this.#head > 0) {
@@ -150,12 +148,12 @@ export class NodeLink {
 
   /** Tells the node that no answer to a sent request is wanted; its end mark still comes. */
   cancel(forward: Forward): void {
-    this.#session?.cancel(forward.request.id);
+    this.#stream?.cancel(forward.request.id);
   }
 
   /** Allows more replies of a sent request. */
   credit(forward: Forward, replies: number): void {
-    this.#session?.credit(forward.request.id, replies);
+    this.#stream?.credit(forward.request.id, replies);
   }
 
   /** Closes the connection for good. What was sent is lost; returns what was not. */
@@ -167,46 +165,49 @@ export class NodeLink {
     return unsent;
   }
 
-  #send(session: Session, forward: Forward, now: number): boolean {
+  /** Returns whether the request has left the queue. */
+  #send(stream: Session, forward: Forward, now: number): boolean {
     const { request } = forward;
     if (forward.deadline - now < 1) {
-      this.#queued -= 1;
-      this.#options.host.expired(forward);
-      return true;
+      const text = `the time ran out before node ${this.node} took the request`;
+      return this.#reject(forward, 'DEADLINE_EXCEEDED', text);
     }
     if (this.#protocol < sinceProtocol(request)) {
-      this.#queued -= 1;
       // Another node that leads there later will know.
       const text = `node ${this.node} speaks an earlier protocol, which has no such ${request.operation}`;
-      this.#options.host.unsendable(forward, new RingkeepError('UNAVAILABLE', text));
-      return true;
+      const { code, message } = new RingkeepError('UNAVAILABLE', text);
+      return this.#reject(forward, code, message);
     }
     const id = this.#nextId;
     request.id = id;
     request.timeLeftMs = Math.floor(forward.deadline - now);
     try {
-      if (!session.send(request)) return false;
+      if (!stream.send(request)) return false;
     } catch (error) {
       if (!(error instanceof RingkeepError)) throw error;
-      this.#queued -= 1;
-      this.#options.host.unsendable(forward, error);
-      return true;
+      return this.#reject(forward, error.code, error.message);
     }
     this.#nextId += 1;
     this.#queued -= 1;
     forward.state = 'sent';
     forward.attempts += 1;
     this.#sent.set(id, forward);
-    if (forward.credits > 0) session.credit(id, forward.credits);
+    if (forward.credits > 0) stream.credit(id, forward.credits);
+    return true;
+  }
+
+  #reject(forward: Forward, code: ErrorCode, text: string): true {
+    this.#queued -= 1;
+    this.#options.events.unsent(forward, failureReply(code, 'not_applied', text));
     return true;
   }
 
   #open(signals: ConnectionSignals): Session {
     const { connector, hello, log } = this.#options;
-    const session: Session = connector.openSession(this.address, hello, {
+    const stream: Session = connector.openSession(this.address, hello, {
       onWelcome: (welcome) => {
         signals.up();
-        this.#welcomed(session, welcome);
+        this.#welcomed(stream, welcome);
       },
       onReplies: (replies) => this.#replied(replies),
       onGoaway: () => {
@@ -219,11 +220,11 @@ export class NodeLink {
         signals.down();
       },
     });
-    return session;
+    return stream;
   }
 
-  #welcomed(session: Session, welcome: Welcome): void {
-    this.#session = session;
+  #welcomed(stream: Session, welcome: Welcome): void {
+    this.#stream = stream;
     this.#protocol = welcome.protocol;
     this.#credit = welcome.maxInFlight;
     this.#valueBytesMax = welcome.valueBytesMax;
@@ -234,20 +235,20 @@ export class NodeLink {
   }
 
   #replied(replies: Reply[]): void {
-    const { host } = this.#options;
+    const { events } = this.#options;
     for (const reply of replies) {
       const forward = this.#sent.get(reply.id);
       if (forward === undefined) continue;
       if (reply.end) this.#sent.delete(reply.id);
-      host.replied(forward, reply, this);
+      events.replied(forward, reply);
     }
     this.pump(this.#options.clock.now());
     this.#closeWhenIdle();
-    host.repliesEnded();
+    events.repliesEnded();
   }
 
   #closeWhenIdle(): void {
-    if (this.#goneAway && this.#sent.size === 0) this.#session?.close();
+    if (this.#goneAway && this.#sent.size === 0) this.#stream?.close();
   }
 
   #ended(error: RingkeepError): void {
@@ -261,14 +262,14 @@ export class NodeLink {
 
   #lose(trouble: string): void {
     this.#trouble = trouble;
-    this.#session = null;
+    this.#stream = null;
     this.#goneAway = false;
     const lost = [...this.#sent.values()];
     this.#sent.clear();
     for (const forward of lost) {
       assert(forward.state !== 'queued', 'a request is queued or sent, not both');
-      this.#options.host.lost(forward, this);
+      this.#options.events.lost(forward);
     }
-    this.#options.host.repliesEnded();
+    this.#options.events.repliesEnded();
   }
 }

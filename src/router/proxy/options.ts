@@ -1,6 +1,10 @@
 /** What the data path of a router is made with, and what it tells of itself. */
 import type { Clock } from '../../common/clock.ts';
-import { ROUTER_NODE_REQUESTS_MAX, ROUTER_REQUEST_BYTES_MAX, ROUTER_REQUESTS_MAX } from '../../common/limits.ts';
+import {
+  ROUTER_NODE_REQUESTS_MAX,
+  ROUTER_REQUEST_BYTES_MAX,
+  ROUTER_REQUESTS_MAX,
+} from '../../common/limits.ts';
 import type { Log } from '../../common/log.ts';
 import type { NodeRecord } from '../../common/topology.ts';
 import type { Connector } from '../../wire/protocol/index.ts';
@@ -20,6 +24,7 @@ export const PROXY_LIMITS: ProxyLimits = {
   nodeRequestsMax: ROUTER_NODE_REQUESTS_MAX,
 };
 
+/** What a proxy is made with. */
 export interface ProxyOptions {
   readonly connector: Pick<Connector, 'openSession'>;
   /** HOST:PORT under which this process reaches a node. */
@@ -35,6 +40,9 @@ export interface ProxyOptions {
   /** The highest protocol version to speak with nodes; default: PROTOCOL_MAX. */
   readonly protocolMax?: number;
 }
+
+/** The options with their defaults. */
+export type ProxySettings = ProxyOptions & { readonly limits: ProxyLimits; readonly clock: Clock };
 
 /** Figures for metrics. */
 export interface ProxyStats {

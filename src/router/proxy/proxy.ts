@@ -1,143 +1,131 @@
 /**
- * The data path of a router: takes requests from sessions and unary calls and forwards each to the leader of its
- * partition, over one pipelined session per node. Bounds, deadlines, cancels. Where to send and whether to send again
- * is decided in routing.ts and forward.ts; what a request means is the node's.
- * INVARIANT: every request gets exactly one reply with `end`, unless its session has ended.
+ * Keeps the books of clients' requests in a router: admits each within the bounds (G9), and sees to its one last reply.
+ * The way to a node and back is `dispatcher.ts`.
+ * INVARIANT: every request gets exactly one reply with `end`, unless its stream has ended.
  * INVARIANT: requests and their bytes count against the bounds until no node can still answer them.
- * INVARIANT: a sent write that was not answered is told `unknown`; everything unsent, and every read, `not_applied`.
  */
-import { type Clock, every, systemClock } from '../../common/clock.ts';
-import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
-import * as limits from '../../common/limits.ts';
-import { goesToLeader, lessLoaded } from '../../common/replica-choice.ts';
+import { every, systemClock } from '../../common/clock.ts';
+import { RingkeepError } from '../../common/errors.ts';
+import { partitionOf } from '../../common/hash.ts';
+import { CLIENT_ID_BYTES, REQUEST_TIMEOUT_MS, REQUEST_TIMEOUT_MS_MAX } from '../../common/limits.ts';
 import type { Topology } from '../../common/topology.ts';
 import {
-  type Credit,
+  heldBytes,
   type KeyValueHandler,
-  makeHello,
   type Peer,
   type Reply,
   type Request,
   type SessionConnection,
   type SessionSink,
 } from '../../wire/protocol/index.ts';
-import { ClientSession, type ClientSessionHost } from './client-session.ts';
+import { Dispatcher } from './dispatcher.ts';
 import {
-  askedPartition,
-  checkForwarded,
-  createForward,
-  detach,
   type Forward,
+  type ForwardOwner,
   failureReply,
-  forwardAgain,
-  isForAnyVoter,
-  isForLeader,
-  isOfCopy,
-  isOfSub,
-  isWatch,
   isWrite,
-  keeperRoute,
-  partitionFor,
-  secondTry,
+  overloadedReply,
   stoppingReply,
-  unsentReply,
 } from './forward.ts';
-import { HeldRequests } from './held-requests.ts';
-import { NodeLink, type NodeLinkHost } from './lane.ts';
-import { PROXY_LIMITS, type ProxyLimits, type ProxyOptions, type ProxyStats } from './options.ts';
-import { RequestBounds } from './request-bounds.ts';
-import { RequestCounters } from './request-counters.ts';
-import { type Route, Routing } from './routing.ts';
-import { SaltedReads } from './salted-reads.ts';
-import { Flight, SingleFlight, sharedKey } from './single-flight.ts';
+import { PROXY_LIMITS, type ProxyOptions, type ProxySettings, type ProxyStats } from './options.ts';
+import { type Bound, RequestCounters } from './request-counters.ts';
+import { Flight, SingleFlight, sharedKey, sharedRequest } from './single-flight.ts';
 
 /** Period of the sweep that expires and repeats, ms. No request has a timer of its own. */
 const SWEEP_MS = 20;
-/** A sent request is given this long beyond its deadline: the node's own answer says more than ours. */
-const DEADLINE_GRACE_MS = 100;
 const NOT_READY_RETRY_MS = 200;
+/** An unsent request is answered this long before its deadline, or a tenth of its time, so that the reason arrives. */
+const REPLY_MARGIN_MS = 50;
+/** Fixed cost of a request in memory, beside keys and values. */
+const REQUEST_BYTES = 256;
 
-export class RequestProxy implements KeyValueHandler, NodeLinkHost, ClientSessionHost {
+/** A client's stream; a unary call is a stream of one request. */
+class ClientStream implements ForwardOwner {
+  /** Exactly the requests that still need their reply with `end`, by the client's ids. */
+  readonly open = new Map<number, Forward>();
+  readonly #connection: SessionConnection;
+  readonly #wantFlush: () => void;
+  /** Of the present event: they leave together. */
+  #replies: Reply[] = [];
+
+  constructor(connection: SessionConnection, wantFlush: () => void) {
+    this.#connection = connection;
+    this.#wantFlush = wantFlush;
+  }
+
+  answer(forward: Forward, reply: Reply): void {
+    reply.id = forward.ownId;
+    if (reply.end) this.open.delete(forward.ownId);
+    this.queue(reply);
+  }
+
+  replaced(again: Forward): void {
+    this.open.set(again.ownId, again);
+  }
+
+  /** Adds a reply that already carries the client's id. */
+  queue(reply: Reply): void {
+    if (this.#replies.length === 0) this.#wantFlush();
+    this.#replies.push(reply);
+  }
+
+  flush(): void {
+    const replies = this.#replies;
+    this.#replies = [];
+    this.#connection.reply(replies);
+  }
+}
+
+/** The key-value service of a router. Until it has a topology, streams are refused with NOT_READY. */
+export class RequestProxy implements KeyValueHandler {
   readonly counters = new RequestCounters();
-  readonly #options: ProxyOptions;
-  readonly #limits: ProxyLimits;
-  readonly #routing = new Routing();
-  readonly #links = new Map<string, NodeLink>();
-  readonly #sessions = new Set<ClientSession>();
-  #answering: ClientSession[] = [];
-  /** Requests without a known leader. */
-  readonly #held = new HeldRequests();
-  /** Refused by a leader that is not ready; the next sweep forwards them. */
-  #later: Forward[] = [];
+  readonly #options: ProxySettings;
+  readonly #dispatcher: Dispatcher;
+  readonly #streams = new Set<ClientStream>();
+  #answering: ClientStream[] = [];
   readonly #singleFlight = new SingleFlight();
-  readonly #salted: SaltedReads;
   /** Gets that go for several clients. */
   readonly #flights = new Set<Forward>();
-  readonly #bounds: RequestBounds;
-  readonly #clock: Clock;
+  /** What counts against the bounds. */
+  readonly #used = { requests: 0, requestBytes: 0 };
   readonly #stopSweep: () => void;
   #stopped = false;
   #takesWatches = true;
 
-  /** Starts with no topology: sessions are refused with NOT_READY. */
   constructor(options: ProxyOptions) {
-    this.#options = options;
-    this.#limits = { ...PROXY_LIMITS, ...options.limits };
-    this.#bounds = new RequestBounds(this.#limits, this.counters);
-    this.#clock = options.clock ?? systemClock;
-    this.#salted = new SaltedReads({
-      counters: this.counters,
-      routing: this.#routing,
-      openLink: (node) => this.#openLink(node),
-      clock: this.#clock,
+    const { clock = systemClock } = options;
+    this.#options = { ...options, clock, limits: { ...PROXY_LIMITS, ...options.limits } };
+    this.#dispatcher = new Dispatcher(this.#options, this.counters, {
+      list: () => [[...this.#flights], ...[...this.#streams].map(({ open }) => open.values())],
+      finish: (forward, reply) => this.#finish(forward, reply),
+      answer: (forward, reply) => this.#answer(forward, reply),
+      endFlight: (forward) => this.#endFlight(forward),
+      replace: (forward, again) => this.#replace(forward, again),
+      flush: () => this.#flush(),
     });
-    this.#stopSweep = every(this.#clock, SWEEP_MS, () => this.#sweep(this.#clock.now()));
+    this.#stopSweep = every(clock, SWEEP_MS, () => this.#dispatcher.sweep(clock.now()));
   }
 
   stats(): ProxyStats {
-    return {
-      sessions: this.#sessions.size,
-      requests: this.#bounds.requests,
-      requestBytes: this.#bounds.bytes,
-      held: this.#held.count,
-      nodes: [...this.#links.values()].map(({ node, ready, queued, sent }) => {
-        return { node, connected: ready, queued, sent };
-      }),
-    };
+    return { sessions: this.#streams.size, ...this.#used, ...this.#dispatcher.stats() };
   }
 
-  /** Longest value that any node takes; the ceiling while none is known. What is too long for its node, that refuses. */
   get valueBytesMax(): number {
-    const told = [...this.#links.values()].map((link) => link.valueBytesMax).filter((bytes) => bytes > 0);
-    return told.length === 0 ? limits.VALUE_BYTES_CEILING : Math.max(...told);
+    return this.#dispatcher.valueBytesMax;
   }
 
-  /** Takes a topology or a change: connects to new nodes, and moves what waits for a leader that has changed. */
   applyTopology(topology: Topology): void {
-    if (this.#stopped || !this.#routing.apply(topology)) return;
-    const now = this.#clock.now();
-    for (const node of topology.nodes) this.#syncLink(node.id, now);
-    const changed = new Set(topology.records.map((record) => record.partition));
-    for (const link of this.#links.values()) {
-      const moves = (forward: Forward): boolean => {
-        const asked = askedPartition(forward);
-        return changed.has(asked) && this.#routing.leader(asked)?.node !== link.node;
-      };
-      if (link.queued > 0) for (const forward of link.takeQueued(moves)) this.#dispatch(forward);
-    }
-    this.#leaveOldLeaders(changed);
-    const isLed = (at: number): boolean => this.#links.has(this.#routing.leader(at)?.node ?? '');
-    for (const forward of this.#held.release(isLed)) this.#dispatch(forward);
-    this.#settle(now);
+    this.#dispatcher.applyTopology(topology);
   }
 
   /** The router is about to stop: nobody waits for news here any more. */
   endWatches(): void {
     this.#takesWatches = false;
-    const watches = [...this.#sessions].flatMap(({ open }) => [...open.values()].filter(isWatch));
-    for (const forward of watches) {
-      if (forward.state === 'sent') this.#giveUp(forward, 'SHUTTING_DOWN', 'the router is stopping');
-      else this.#abandonUnsent(forward, stoppingReply());
+    for (const forward of [...this.#streams].flatMap(({ open }) => [...open.values()])) {
+      if (forward.request.operation !== 'watch') continue;
+      if (forward.state === 'sent')
+        this.#dispatcher.giveUp(forward, 'SHUTTING_DOWN', 'the router is stopping');
+      else this.#dispatcher.withdraw(forward, stoppingReply());
     }
     this.#flush();
   }
@@ -147,361 +135,220 @@ export class RequestProxy implements KeyValueHandler, NodeLinkHost, ClientSessio
     if (this.#stopped) return;
     this.#stopped = true;
     this.#stopSweep();
-    for (const link of this.#links.values()) link.stop();
-    for (const session of this.#sessions) {
-      for (const forward of [...session.open.values()]) this.#finish(forward, stoppingReply());
+    this.#dispatcher.stop();
+    for (const stream of this.#streams) {
+      for (const forward of [...stream.open.values()]) this.#finish(forward, stoppingReply());
     }
     this.#flush();
   }
-
-  // ------------------------------------------------------------ clients
 
   /** @throws RingkeepError NOT_READY before the cluster is formed: without partitions there is nothing to route by */
   onSession(peer: Peer, connection: SessionConnection): SessionSink {
-    if (!this.#routing.ready) {
+    if (this.#dispatcher.partitions === 0) {
       const text = `the cluster is not formed yet; waiting for ${this.#options.waitingFor()}`;
       throw new RingkeepError('NOT_READY', text, 'not_applied', { retryAfterMs: NOT_READY_RETRY_MS });
     }
-    const session = new ClientSession(this, peer, connection);
-    this.#sessions.add(session);
-    return session;
+    const { clock } = this.#options;
+    const stream: ClientStream = new ClientStream(connection, () => this.#answering.push(stream));
+    this.#streams.add(stream);
+    return {
+      onRequests: (requests) => {
+        const now = clock.now();
+        for (const request of requests) {
+          if (request.clientId.length === 0) request.clientId = peer.hello.clientId;
+          this.#admit(stream, request, now);
+        }
+        this.#dispatcher.flush(now);
+      },
+      onCancels: (ids) => {
+        for (const id of ids) {
+          const forward = stream.open.get(id);
+          if (forward !== undefined) this.#dispatcher.cancel(forward, 'cancelled by the caller');
+        }
+        this.#dispatcher.flush(clock.now());
+      },
+      onCredits: (credits) => {
+        for (const { id, replies } of credits) {
+          const forward = stream.open.get(id);
+          if (forward !== undefined) this.#dispatcher.credit(forward, replies);
+        }
+      },
+      onEnd: () => {
+        this.#streams.delete(stream);
+        for (const forward of stream.open.values()) {
+          forward.owner = null;
+          this.#dispatcher.cancel(forward, 'the caller has gone');
+        }
+        stream.open.clear();
+      },
+    };
   }
 
-  takeRequests(session: ClientSession, requests: Request[]): void {
-    const now = this.#clock.now();
-    for (const request of requests) this.#admit(session, request, now);
-    this.#settle(now);
-  }
-
-  takeCancels(session: ClientSession, ids: number[]): void {
-    for (const id of ids) {
-      const forward = session.open.get(id);
-      if (forward !== undefined) this.#abandon(forward, 'cancelled by the caller');
-    }
-    this.#settle(this.#clock.now());
-  }
-
-  takeCredits(session: ClientSession, credits: Credit[]): void {
-    for (const { id, replies } of credits) {
-      const forward = session.open.get(id);
-      if (forward === undefined) continue;
-      forward.credits += replies;
-      if (forward.state === 'sent') this.#links.get(forward.node)?.credit(forward, replies);
-    }
-  }
-
-  sessionEnded(session: ClientSession): void {
-    this.#sessions.delete(session);
-    for (const forward of session.open.values()) {
-      forward.owner = null;
-      this.#abandon(forward, 'the caller has gone');
-    }
-    session.open.clear();
-  }
-
-  hasReplies(session: ClientSession): void {
-    this.#answering.push(session);
-  }
-
-  #admit(session: ClientSession, request: Request, now: number): void {
-    if (request.clientId.length === 0) request.clientId = session.clientId;
+  #admit(stream: ClientStream, request: Request, now: number): void {
     // Of routers alone.
     request.sharedReads = 0;
     if (!isOfSub(request)) request.saltIn = 0;
-    const invalid = checkForwarded(request, this.#routing.partitions);
+    const { partitions } = this.#dispatcher;
+    const invalid = checkForwarded(request, partitions);
     if (invalid !== '')
-      return this.#refuse(session, request, failureReply('INVALID_ARGUMENT', 'not_applied', invalid));
-    if (request.watch && !this.#takesWatches) return this.#refuse(session, request, stoppingReply());
-    const partition = partitionFor(request, (key) => this.#routing.partitionOf(key));
-    const forward = createForward(session, request, partition, now);
-    const refusal = this.#bounds.refusal(forward);
-    if (refusal !== null) return this.#refuse(session, request, refusal);
-    session.open.set(forward.ownId, forward);
-    this.#bounds.take(forward);
-    forward.sharedKey = sharedKey(request);
-    if (this.#isBeside(session, forward) || this.#singleFlight.admit(forward)) return this.#dispatch(forward);
-    forward.state = 'joined';
-    detach(forward);
+      return this.#refuse(stream, request, failureReply('INVALID_ARGUMENT', 'not_applied', invalid));
+    if (request.watch && !this.#takesWatches) return this.#refuse(stream, request, stoppingReply());
+    const forward = createForward(stream, request, partitionFor(request, partitions), now);
+    const bound = this.#exceededBound(forward);
+    if (bound !== null)
+      return this.#refuse(stream, request, overloadedReply(this.counters, bound, 'the router'));
+    stream.open.set(forward.ownId, forward);
+    this.#charge(forward);
+    const { beside = 0 } = request;
+    request.beside = 0;
+    if (request.get && this.#joins(forward, beside === 0 ? undefined : stream.open.get(beside))) return;
+    this.#dispatcher.dispatch(forward);
   }
 
-  /** Whether it is a second attempt: that goes by itself, elsewhere than the first one, and nobody waits for the end of that one any more. */
-  #isBeside({ open }: ClientSession, forward: Forward): boolean {
-    const { beside = 0 } = forward.request;
-    forward.request.beside = 0;
-    const first = open.get(beside);
-    if (beside === 0 || forward.sharedKey === null || first?.sharedKey !== forward.sharedKey) return false;
-    const slow = first.goesWith?.forward ?? first;
-    forward.avoids = slow.node;
-    this.#letGo(slow);
-    return true;
+  #exceededBound({ bytes }: Forward): Bound | null {
+    const { requestsMax, requestBytesMax } = this.#options.limits;
+    if (this.#used.requests >= requestsMax) return 'requests';
+    return this.#used.requestBytes + bytes > requestBytesMax ? 'bytes' : null;
   }
 
-  /** A get has ended, or is given up. Whoever calls has the links pumped, or the next sweep has. */
-  #landed(forward: Forward): void {
-    this.#flights.delete(forward);
-    this.#letGo(forward);
+  #charge({ bytes }: Forward): void {
+    this.#used.requests += 1;
+    this.#used.requestBytes += bytes;
   }
 
-  /** Sends the gets that wait for the end of one of the same key. */
-  #letGo(forward: Forward): void {
-    const riders = this.#stopped ? [] : this.#singleFlight.ended(forward);
-    const [first] = riders;
-    if (first === undefined) return;
-    if (riders.length === 1) {
-      first.active = true;
-      return this.#dispatch(first);
-    }
-    const flight = new Flight(riders, this.#clock.now(), (rider, reply) => this.#finish(rider, reply));
-    this.counters.sharedReads += riders.length - 1;
-    this.#bounds.take(flight.forward);
-    this.#flights.add(flight.forward);
-    this.#dispatch(flight.forward);
-  }
-
-  #refuse(session: ClientSession, request: Request, reply: Reply): void {
+  #refuse(stream: ClientStream, request: Request, reply: Reply): void {
     reply.id = request.id;
-    this.counters.count(request.operation, reply);
-    session.queue(reply);
+    this.#count(request.operation, reply);
+    stream.queue(reply);
   }
 
-  // ------------------------------------------------------------ on the way
-
-  /** Queues an unsent request for its leader's node, or holds it while there is none. `#settle` sends it. */
-  #dispatch(forward: Forward): void {
-    const route =
-      keeperRoute(forward) ??
-      this.#voter(forward) ??
-      this.#salted.choose(forward) ??
-      this.#routing.leader(forward.partition);
-    const link = route === null ? undefined : this.#links.get(route.node);
-    if (route === null || link === undefined) {
-      this.#hold(forward);
-    } else if (link.load >= this.#limits.nodeRequestsMax) {
-      this.#finish(forward, this.#bounds.overloaded('node', `the way to node ${link.node}`));
-    } else {
-      if (!link.ready) detach(forward);
-      forward.epoch = route.epoch;
-      link.enqueue(forward);
-    }
-  }
-
-  /** Of a read that any voter may answer, one that is connected; else null. */
-  #voter({ request, partition, attempts, avoids }: Forward): Pick<Route, 'node' | 'epoch'> | null {
-    if (!isForAnyVoter(request) || attempts > 0 || goesToLeader(request.attempt)) return null;
-    const record = this.#routing.record(partition);
-    const links = (record?.voters ?? []).flatMap(({ node }) => this.#links.get(node) ?? []);
-    const ready = links.filter((link) => link.ready && link.node !== avoids);
-    const random = (): number => this.#clock.random();
-    const link = lessLoaded(ready, ({ load }) => load, random);
-    return link === undefined ? null : { node: link.node, epoch: record!.epoch };
-  }
-
-  /** The way to a node, while it takes requests and is not full of them. */
-  #openLink(node: string): NodeLink | null {
-    const link = this.#links.get(node);
-    return link?.ready && link.load < this.#limits.nodeRequestsMax ? link : null;
-  }
-
-  #hold(forward: Forward): void {
-    if (this.#held.count < this.#limits.nodeRequestsMax) this.#held.add(forward);
-    else this.#finish(forward, this.#bounds.overloaded('held', 'the queue of partitions without a leader'));
-  }
-
-  #syncLink(id: string, now: number): void {
-    const node = this.#routing.node(id);
-    const address = node === undefined ? '' : this.#options.addressOf(node);
-    const old = this.#links.get(id);
-    if (address === '' || old?.address === address) return;
-    const { connector, log, protocolMax = limits.PROTOCOL_MAX } = this.#options;
-    const { clusterId } = this.#routing.topology();
-    const hello = makeHello({ role: 'router', clusterId, expectedNode: id, protocolMax });
-    const link = new NodeLink({ node: id, address, connector, hello, host: this, log, clock: this.#clock });
-    this.#links.set(id, link);
-    for (const forward of old?.stop() ?? []) this.#dispatch(forward);
-    link.pump(now);
-  }
-
-  // ------------------------------------------------------------ nodes
-
-  replied(forward: Forward, reply: Reply, link: NodeLink): void {
-    if (forward.owner === null) {
-      if (reply.end) this.#release(forward);
-      return;
-    }
-    if (!reply.end) {
-      forward.owner.answer(forward, reply);
-      return;
-    }
-    if (!this.#salted.replied(forward, reply)) return this.#goHome(forward);
-    const refusal = reply.failure;
-    const mayMove = refusal?.code === 'NOT_LEADER' && refusal.outcome === 'not_applied';
-    if (!mayMove || !this.#forwardAgain(forward, refusal.leader, refusal.epoch, link))
-      this.#finish(forward, reply);
-  }
-
-  /** No copy answers a get, and no node has it any more. */
-  #goHome(forward: Forward): void {
-    this.#salted.missed(forward);
-    forward.state = 'held';
-    this.#dispatch(forward);
-    this.#links.get(forward.node)?.pump(this.#clock.now());
-  }
-
-  #forwardAgain(forward: Forward, leader: string, epoch: number, link: NodeLink): boolean {
-    if (leader !== '' && leader !== link.node) this.#routing.hint(forward.partition, leader, epoch);
-    const now = this.#clock.now();
-    const route = this.#routing.leader(forward.partition);
-    const again = forwardAgain(forward, epoch, route, now);
-    if (again === 'no') return false;
-    this.counters.forwardedAgain += 1;
-    // Unsent again, from here on; it is counted as held until it has a queue.
-    forward.state = 'held';
-    if (again === 'later') this.#later.push(forward);
-    else {
-      this.#dispatch(forward);
-      this.#links.get(forward.node)?.pump(now);
-    }
-    return true;
-  }
-
-  repliesEnded(): void {
-    this.#flush();
-  }
-
-  lost(forward: Forward, link: NodeLink): void {
-    if (isOfCopy(forward) && forward.owner !== null && !this.#stopped) return this.#goHome(forward);
-    const outcome = isWrite(forward.request) ? 'unknown' : 'not_applied';
-    const text = `the connection to node ${link.node} broke (${link.trouble})`;
-    this.#finish(forward, failureReply('UNAVAILABLE', outcome, text, { partition: forward.partition }));
-  }
-
-  expired(forward: Forward): void {
-    const text = `the time ran out before node ${forward.node} took the request`;
-    this.#finish(forward, failureReply('DEADLINE_EXCEEDED', 'not_applied', text));
-  }
-
-  unsendable(forward: Forward, error: RingkeepError): void {
-    this.#finish(forward, failureReply(error.code, 'not_applied', error.message));
-  }
-
-  // ------------------------------------------------------------ ends
-
-  #abandon(forward: Forward, text: string): void {
-    if (forward.state === 'sent') this.#links.get(forward.node)?.cancel(forward);
-    else this.#abandonUnsent(forward, failureReply('CANCELLED', 'not_applied', text));
-  }
-
-  /** Ends a request that no node has: it is taken out of where it waits. */
-  #abandonUnsent(forward: Forward, reply: Reply): void {
-    const later = this.#later.indexOf(forward);
-    if (later >= 0) this.#later.splice(later, 1);
-    else if (forward.state === 'held') this.#held.dropped();
-    else if (forward.state === 'queued') this.#links.get(forward.node)?.dropped();
-    this.#finish(forward, reply);
-  }
-
-  /** Answers a request that is nowhere any more. */
   #finish(forward: Forward, reply: Reply): void {
     this.#answer(forward, reply);
-    this.#release(forward);
+    forward.state = 'done';
+    this.#used.requests -= 1;
+    this.#used.requestBytes -= forward.bytes;
+    if (forward.sharedKey !== null) this.#endFlight(forward);
   }
 
   #answer(forward: Forward, reply: Reply): void {
     const { owner } = forward;
     if (owner === null) return;
     forward.owner = null;
-    if (!this.#flights.has(forward)) this.counters.count(forward.request.operation, reply);
+    if (!this.#flights.has(forward)) this.#count(forward.request.operation, reply);
     owner.answer(forward, reply);
   }
 
-  #release(forward: Forward): void {
-    forward.state = 'done';
-    this.#bounds.release(forward);
-    this.#landed(forward);
-  }
-
-  #settle(now: number): void {
-    for (const link of this.#links.values()) if (link.queued > 0) link.pump(now);
-    this.#flush();
-  }
-
-  /** All that has no end yet: of clients, and what goes for several of them. */
-  #open(): Iterable<Forward>[] {
-    return [[...this.#flights], ...[...this.#sessions].map(({ open }) => open.values())];
+  #count(operation: Request['operation'], { failure }: Reply): void {
+    if (failure) this.counters.failed(operation, failure.code);
+    else this.counters.succeeded[operation] += 1;
   }
 
   #flush(): void {
     if (this.#answering.length === 0) return;
-    const sessions = this.#answering;
+    const streams = this.#answering;
     this.#answering = [];
-    for (const session of sessions) session.flush();
+    for (const stream of streams) stream.flush();
   }
 
-  #sweep(now: number): void {
-    const later = this.#later;
-    this.#later = [];
-    for (const forward of later) this.#dispatch(forward);
-    let unavailable: ReadonlyMap<number, string> | undefined;
-    for (const open of this.#open()) {
-      for (const forward of open) {
-        if (forward.state === 'sent') {
-          if (now >= forward.deadline + DEADLINE_GRACE_MS)
-            this.#giveUp(forward, 'DEADLINE_EXCEEDED', `node ${forward.node} did not answer in time`);
-        } else if (now >= forward.heldUntil) {
-          unavailable ??= this.#options.unavailable();
-          this.#abandonUnsent(forward, unsentReply(forward, this.#links.get(forward.node), unavailable));
-        }
-      }
-    }
-    this.#held.compact();
-    for (const link of this.#links.values()) {
-      // What waits for a copy whose node is gone need not wait for its return.
-      const away = link.ready ? [] : link.takeQueued(isOfCopy);
-      for (const forward of away) this.#dispatch(forward);
-      link.compact();
-    }
-    this.#settle(now);
+  // ------------------------------------------------------------ gets of one key, see single-flight.ts
+
+  /** Returns whether a get waits for others of its key. `hedged`: the request of which it is a second attempt. */
+  #joins(forward: Forward, hedged: Forward | undefined): boolean {
+    forward.sharedKey = sharedKey(forward.request);
+    if (forward.sharedKey === null) return false;
+    if (hedged?.sharedKey !== forward.sharedKey) return this.#singleFlight.join(forward);
+    // It goes by itself, elsewhere than the first attempt, and nobody waits for the end of that one any more.
+    const slow = hedged.flight?.forward ?? hedged;
+    forward.avoids = slow.node;
+    this.#sendWaiters(slow);
+    return false;
   }
 
-  /**
-   * What was sent to a leader that is none any more may never be answered there: it may be cut off, or paused. Its client asks
-   * again, under the same id.
-   */
-  #leaveOldLeaders(changed: ReadonlySet<number>): void {
-    for (const open of this.#open()) {
-      for (const forward of open) {
-        const { state, node, request } = forward;
-        const asked = askedPartition(forward);
-        if (state !== 'sent' || !changed.has(asked) || !isForLeader(request)) continue;
-        const route = this.#routing.leader(asked);
-        if (route === null || route.node === node) continue;
-        if (isOfCopy(forward)) this.#leaveCopy(forward);
-        else
-          this.#giveUp(forward, 'NOT_LEADER', `node ${route.node} leads now, and ${node} has not answered`);
-      }
-    }
+  /** A get has ended, or is given up. Whoever calls has the lanes pumped, or the next sweep has. */
+  #endFlight(forward: Forward): void {
+    this.#flights.delete(forward);
+    this.#sendWaiters(forward);
   }
 
-  /** Asks a key's home for what a copy has not answered. */
-  #leaveCopy(forward: Forward): void {
-    const { owner } = forward;
-    if (owner === null) return;
-    this.#salted.missed(forward);
-    const again = secondTry(forward);
-    this.#bounds.take(again);
-    owner.replaced(again);
+  /** Sends the gets that wait for the end of one of the same key. */
+  #sendWaiters(forward: Forward): void {
+    const waiters = this.#stopped ? [] : this.#singleFlight.ended(forward);
+    const [first] = waiters;
+    if (first === undefined) return;
+    if (waiters.length === 1) {
+      first.active = true;
+      return this.#dispatcher.dispatch(first);
+    }
+    const now = this.#options.clock.now();
+    const shared = createForward(null, sharedRequest(waiters, now), first.partition, now);
+    shared.owner = new Flight(shared, waiters, (waiter, reply) => this.#finish(waiter, reply));
+    this.counters.sharedReads += waiters.length - 1;
+    this.#charge(shared);
+    this.#flights.add(shared);
+    this.#dispatcher.dispatch(shared);
+  }
+
+  #replace(forward: Forward, again: Forward): void {
+    this.#charge(again);
+    forward.owner?.replaced(again);
     if (this.#flights.delete(forward)) this.#flights.add(again);
     forward.owner = null;
-    this.#links.get(forward.node)?.cancel(forward);
-    this.#dispatch(again);
+    forward.active = false;
   }
+}
 
-  /** Answers a request that a node still has. */
-  #giveUp(forward: Forward, code: ErrorCode, text: string): void {
-    const outcome = isWrite(forward.request) ? 'unknown' : 'not_applied';
-    const reply = failureReply(code, outcome, text, { partition: forward.partition });
-    this.#answer(forward, reply);
-    this.#links.get(forward.node)?.cancel(forward);
-    this.#landed(forward);
+/** Returns what is wrong with a request as far as forwarding it goes; empty when nothing is. */
+export function checkForwarded(request: Request, partitions: number): string {
+  if ((request.operation as string | undefined) === undefined) return 'a request without an operation';
+  if (request.operation === 'scan' || request.operation === 'watch') {
+    const range = request.scan ?? request.watch;
+    return range && range.partition < partitions
+      ? ''
+      : `a ${request.operation} names a partition below ${partitions}`;
   }
+  if (isOfSub(request) && request.saltIn! > partitions) return `there is no partition ${request.saltIn! - 1}`;
+  const anonymous = request.clientId.length !== CLIENT_ID_BYTES && isWrite(request);
+  return anonymous ? `a write needs a client id of ${CLIENT_ID_BYTES} bytes` : '';
+}
+
+/** Creates the forward of a request that came at `now`. */
+export function createForward(
+  owner: ForwardOwner | null,
+  request: Request,
+  partition: number,
+  now: number,
+): Forward {
+  const asked = request.timeLeftMs > 0 ? request.timeLeftMs : REQUEST_TIMEOUT_MS;
+  const timeMs = Math.min(asked, REQUEST_TIMEOUT_MS_MAX);
+  return {
+    owner,
+    ownId: request.id,
+    request,
+    partition,
+    bytes: REQUEST_BYTES + heldBytes(request),
+    deadline: now + timeMs,
+    heldUntil: now + timeMs - Math.min(REPLY_MARGIN_MS, timeMs / 10),
+    state: 'held',
+    node: '',
+    epoch: 0,
+    attempts: 0,
+    credits: 0,
+    sharedKey: null,
+    active: false,
+    flight: null,
+    avoids: '',
+    detached: false,
+  };
+}
+
+/** Whether a request is an increment of a sub-counter, which its client has pinned there. */
+function isOfSub({ operation, saltSet, saltIn }: Request): boolean {
+  return operation === 'increment' && Boolean(saltSet) && Boolean(saltIn);
+}
+
+/** Returns the partition that a request is for. */
+function partitionFor(request: Request, partitions: number): number {
+  const range = request.scan ?? request.watch;
+  if (range) return range.partition;
+  return isOfSub(request) ? request.saltIn! - 1 : partitionOf(request.key, partitions);
 }

@@ -4,16 +4,18 @@
  * INVARIANT: as many series as operations times known codes, whatever nodes and clients send.
  */
 import type { ErrorCode } from '../../common/errors.ts';
-import { isErrorCode, type Reply, type Request } from '../../wire/protocol/index.ts';
-import { OPERATIONS } from './forward.ts';
+import { isErrorCode, type Request } from '../../wire/protocol/index.ts';
 
 /** Which bound refused a request: requests or bytes in total, of one node, of partitions without a leader. */
-export const BOUNDS = ['requests', 'bytes', 'node', 'held'] as const;
-export type Bound = (typeof BOUNDS)[number];
+export type Bound = 'requests' | 'bytes' | 'node' | 'held';
 
-/** A result code: OK, or an error's. */
-export type ResultCode = 'OK' | ErrorCode;
+type ByOperation = Record<Request['operation'], number>;
 
+function noRequests(): ByOperation {
+  return { get: 0, put: 0, delete: 0, increment: 0, scan: 0, touch: 0, batch: 0, salt: 0, watch: 0 };
+}
+
+/** Since the start. */
 export class RequestCounters {
   /** Requests that were forwarded once more. */
   forwardedAgain = 0;
@@ -22,40 +24,28 @@ export class RequestCounters {
   /** Gets that went to copies of their keys; and of these, the ones that no copy answered. */
   saltedReads = 0;
   saltedReadsHome = 0;
-  readonly #byCode = new Map<ResultCode, number[]>();
-  readonly #refused = new Map<Bound, number>(BOUNDS.map((bound) => [bound, 0]));
+  /** Refusals with OVERLOADED. */
+  readonly refused: Record<Bound, number> = { requests: 0, bytes: 0, node: 0, held: 0 };
+  readonly succeeded = noRequests();
+  readonly #byCode = new Map<'OK' | ErrorCode, ByOperation>([['OK', this.succeeded]]);
 
-  /** Counts the last reply to a request. */
-  count(operation: Request['operation'] | undefined, reply: Reply): void {
-    const code = reply.failure?.code;
-    const result: ResultCode = code === undefined ? 'OK' : isErrorCode(code) ? code : 'INTERNAL';
-    let counts = this.#byCode.get(result);
-    if (counts === undefined) {
-      counts = new Array<number>(OPERATIONS.length).fill(0);
-      this.#byCode.set(result, counts);
-    }
-    const at = operation === undefined ? -1 : OPERATIONS.indexOf(operation);
-    if (at >= 0) counts[at] = (counts[at] ?? 0) + 1;
-  }
-
-  /** Counts a refusal with OVERLOADED. */
-  refused(bound: Bound): void {
-    this.#refused.set(bound, (this.#refused.get(bound) ?? 0) + 1);
+  /** Counts a request that ended with a failure. */
+  failed(operation: Request['operation'] | undefined, code: string): void {
+    const known = isErrorCode(code) ? code : 'INTERNAL';
+    if (!this.#byCode.has(known)) this.#byCode.set(known, noRequests());
+    if (operation !== undefined) this.#byCode.get(known)![operation] += 1;
   }
 
   /** Returns the counts of answered requests that are not 0. */
-  answered(): { operation: string; code: ResultCode; count: number }[] {
-    const rows: { operation: string; code: ResultCode; count: number }[] = [];
-    for (const [code, counts] of this.#byCode) {
-      for (const [at, count] of counts.entries()) {
-        if (count > 0) rows.push({ operation: OPERATIONS[at] ?? '', code, count });
-      }
-    }
-    return rows;
+  answered(): { operation: string; code: string; count: number }[] {
+    const rows = [...this.#byCode].flatMap(([code, counts]) =>
+      Object.entries(counts).map(([operation, count]) => ({ operation, code, count })),
+    );
+    return rows.filter(({ count }) => count > 0);
   }
 
   /** Returns the counts of refusals by bound. */
-  refusals(): { bound: Bound; count: number }[] {
-    return [...this.#refused].map(([bound, count]) => ({ bound, count }));
+  refusals(): { bound: string; count: number }[] {
+    return Object.entries(this.refused).map(([bound, count]) => ({ bound, count }));
   }
 }

@@ -3,7 +3,6 @@
  * whatever order updates arrive in, and the hints that NOT_LEADER answers carry. Sends nothing, retries nothing.
  * INVARIANT: a record is replaced only by one that is newer by (epoch, revision); a hint never outlives a newer record.
  */
-import { partitionOf } from '../../common/hash.ts';
 import { type NodeRecord, noteNode, type PartitionRecord, type Topology } from '../../common/topology.ts';
 
 /** Where to send a request: a node and its address for nodes and routers. */
@@ -16,15 +15,16 @@ export interface Route {
 }
 
 /** Returns whether `next` replaces `known`. A rebuilt topology starts at a higher epoch, so epochs are compared first. */
-export function isNewer(next: PartitionRecord, known: PartitionRecord | undefined): boolean {
+function isNewer(next: PartitionRecord, known: PartitionRecord | undefined): boolean {
   if (known === undefined) return true;
   return next.epoch > known.epoch || (next.epoch === known.epoch && next.revision > known.revision);
 }
 
 /** The table. Starts empty; `apply` fills it. */
 export class Routing {
+  /** Of the cluster; 0 before the first `apply`, which alone sets it. */
+  partitions = 0;
   #clusterId = '';
-  #partitionCount = 0;
   #replicationFactor = 0;
   #revision = 0;
   readonly #nodes = new Map<string, NodeRecord>();
@@ -39,7 +39,7 @@ export class Routing {
   apply(topology: Topology): boolean {
     if (this.#clusterId !== '' && topology.clusterId !== this.#clusterId) return false;
     this.#clusterId = topology.clusterId;
-    this.#partitionCount = topology.partitions;
+    this.partitions = topology.partitions;
     this.#replicationFactor = topology.replicationFactor;
     for (const record of topology.records) {
       const known = this.#records.get(record.partition);
@@ -69,11 +69,6 @@ export class Routing {
     if (known === undefined || epoch >= known.epoch) this.#hints.set(partition, { node: leaderNode, epoch });
   }
 
-  /** Returns the partition of a key; the topology must be known. */
-  partitionOf(key: Uint8Array): number {
-    return partitionOf(key, this.#partitionCount);
-  }
-
   /** Returns where the partition's leader is, or null while none is known. */
   leader(partition: number): Route | null {
     const record = this.#records.get(partition);
@@ -99,11 +94,7 @@ export class Routing {
 
   /** Whether a topology has been applied. */
   get ready(): boolean {
-    return this.#partitionCount > 0;
-  }
-
-  get partitions(): number {
-    return this.#partitionCount;
+    return this.partitions > 0;
   }
 
   /** Returns everything known as one full topology, to be handed on. */
@@ -111,7 +102,7 @@ export class Routing {
     return {
       clusterId: this.#clusterId,
       revision: this.#revision,
-      partitions: this.#partitionCount,
+      partitions: this.partitions,
       replicationFactor: this.#replicationFactor,
       full: true,
       nodes: [...this.#nodes.values()],

@@ -6,50 +6,44 @@
 import type { Clock } from '../../common/clock.ts';
 import { isHomeward, type Reply, SaltHints, saltedWay } from '../../wire/protocol/index.ts';
 import { askedPartition, type Forward } from './forward.ts';
-import type { NodeLink } from './lane.ts';
+import type { Lane } from './lane.ts';
 import type { RequestCounters } from './request-counters.ts';
 import type { Route, Routing } from './routing.ts';
 
 /** What the choice is made from. */
-export interface SaltedSurroundings {
+export interface SaltedReadsOptions {
   readonly counters: RequestCounters;
   readonly routing: Routing;
   /** The way to a node; null while it takes nothing. */
-  readonly openLink: (node: string) => NodeLink | null;
+  readonly openLane: (node: string) => Lane | null;
   readonly clock: Clock;
 }
 
 /** The salted keys that a router knows. */
 export class SaltedReads {
-  readonly #around: SaltedSurroundings;
+  readonly #options: SaltedReadsOptions;
   readonly #hints = new SaltHints();
 
-  constructor(around: SaltedSurroundings) {
-    this.#around = around;
+  constructor(options: SaltedReadsOptions) {
+    this.#options = options;
   }
 
   /** Chooses among home and copies for a get that may be sent for the first time; null: it goes home, like any other request. */
   choose(forward: Forward): Pick<Route, 'node' | 'epoch'> | null {
     const { request, partition, attempts, sharedKey, avoids } = forward;
-    if (!request.get) return null;
     request.saltIn = 0;
     // What has failed once goes where the answer certainly is.
     if (this.#hints.size === 0 || attempts > 0 || request.attempt > 1 || !isLinearizableGet(forward))
       return null;
-    const { clock, routing, openLink, counters } = this.#around;
+    const { clock, routing, openLane, counters } = this.#options;
     const copies = this.#hints.of(sharedKey!, clock.now());
     if (copies.length === 0) return null;
-    const linkOf = (at: number): NodeLink | null => {
+    const laneOf = (at: number): Lane | null => {
       const node = routing.leader(at)?.node ?? '';
-      return node === '' || node === avoids ? null : openLink(node);
+      return node === '' || node === avoids ? null : openLane(node);
     };
-    const way = saltedWay(
-      partition,
-      copies,
-      linkOf,
-      ({ load }) => load,
-      () => clock.random(),
-    );
+    const random = (): number => clock.random();
+    const way = saltedWay(partition, copies, laneOf, ({ load }) => load, random);
     if (way === undefined) return null;
     request.saltIn = way.saltIn;
     if (way.saltIn > 0) counters.saltedReads += weightOf(forward);
@@ -61,7 +55,7 @@ export class SaltedReads {
     const { request, sharedKey } = forward;
     if (!isLinearizableGet(forward)) return true;
     const { value } = reply;
-    const now = this.#around.clock.now();
+    const now = this.#options.clock.now();
     if (request.saltIn) {
       if (value) value.salts = { partitions: [...this.#hints.of(sharedKey!, now)] };
       return !isHomeward(reply.failure?.code ?? '');
@@ -74,7 +68,7 @@ export class SaltedReads {
   /** The copy that a get was sent to does not answer it. */
   missed(forward: Forward): void {
     this.#hints.strike(forward.sharedKey!, askedPartition(forward));
-    this.#around.counters.saltedReadsHome += weightOf(forward);
+    this.#options.counters.saltedReadsHome += weightOf(forward);
   }
 }
 

@@ -6,7 +6,7 @@
 import { toLatin1 } from '../../common/bytes.ts';
 import { goesToLeader } from '../../common/replica-choice.ts';
 import type { Reply, Request } from '../../wire/protocol/index.ts';
-import { createForward, type Forward, type ForwardOwner } from './forward.ts';
+import { detach, type Forward, type ForwardOwner } from './forward.ts';
 
 /** Of one key, so many are under way at a time. */
 export const FLIGHTS_MAX = 4;
@@ -27,18 +27,19 @@ export function sharedKey({ get, keyspace, key, attempt }: Request): string | nu
 export class SingleFlight {
   readonly #keys = new Map<string, Key>();
 
-  /** Returns whether a get goes now; otherwise it waits, in the state `joined`. */
-  admit(forward: Forward): boolean {
-    if (forward.sharedKey === null) return true;
-    const key = this.#keys.get(forward.sharedKey);
-    if (key === undefined) this.#keys.set(forward.sharedKey, { active: 1, waiting: [] });
+  /** Returns whether a get with a `sharedKey` waits, in the state `joined`; otherwise it goes now. */
+  join(forward: Forward): boolean {
+    const key = this.#keys.get(forward.sharedKey!);
+    if (key === undefined) this.#keys.set(forward.sharedKey!, { active: 1, waiting: [] });
     else if (key.active < FLIGHTS_MAX) key.active += 1;
     else {
       key.waiting.push(forward);
-      return false;
+      forward.state = 'joined';
+      detach(forward);
+      return true;
     }
     forward.active = true;
-    return true;
+    return false;
   }
 
   /** One that went has ended. Returns those that go together now, as one that is under way; none: nobody waits any more. */
@@ -47,33 +48,36 @@ export class SingleFlight {
     forward.active = false;
     const name = forward.sharedKey!;
     const key = this.#keys.get(name)!;
-    const riders = key.waiting.filter(({ state }) => state === 'joined');
+    const waiters = key.waiting.filter(({ state }) => state === 'joined');
     key.waiting = [];
-    if (riders.length === 0) {
+    if (waiters.length === 0) {
       key.active -= 1;
       if (key.active === 0) this.#keys.delete(name);
     }
-    return riders;
+    return waiters;
   }
+}
+
+/** Returns the request that stands for several gets, with the time of the most patient one. */
+export function sharedRequest(waiters: readonly Forward[], now: number): Request {
+  const timeLeftMs = Math.max(...waiters.map(({ deadline }) => deadline)) - now;
+  return { ...waiters[0]!.request, id: 0, timeLeftMs, sharedReads: waiters.length - 1 };
 }
 
 /** Several gets on their way as one, which is nobody's own: it ends for all who still wait. */
 export class Flight implements ForwardOwner {
   forward: Forward;
-  readonly #riders: readonly Forward[];
-  readonly #end: (rider: Forward, reply: Reply) => void;
+  readonly #waiters: readonly Forward[];
+  readonly #end: (waiter: Forward, reply: Reply) => void;
 
-  /** `riders`: two or more, of one key and level. `end` answers one of them. */
-  constructor(riders: readonly Forward[], now: number, end: (rider: Forward, reply: Reply) => void) {
-    const [first] = riders as [Forward];
-    this.#riders = riders;
+  /** `waiters`: two or more, of one key and level. `end` answers one of them. */
+  constructor(forward: Forward, waiters: readonly Forward[], end: (waiter: Forward, reply: Reply) => void) {
+    this.forward = forward;
+    this.#waiters = waiters;
     this.#end = end;
-    const timeLeftMs = Math.max(...riders.map(({ deadline }) => deadline)) - now;
-    const request = { ...first.request, id: 0, timeLeftMs, sharedReads: riders.length - 1 };
-    this.forward = createForward(this, request, first.partition, now);
-    this.forward.sharedKey = first.sharedKey;
-    this.forward.active = true;
-    for (const rider of riders) rider.goesWith = this;
+    forward.sharedKey = waiters[0]!.sharedKey;
+    forward.active = true;
+    for (const waiter of waiters) waiter.flight = this;
   }
 
   replaced(again: Forward): void {
@@ -81,6 +85,6 @@ export class Flight implements ForwardOwner {
   }
 
   answer(_forward: Forward, reply: Reply): void {
-    for (const rider of this.#riders) if (rider.state === 'joined') this.#end(rider, { ...reply });
+    for (const waiter of this.#waiters) if (waiter.state === 'joined') this.#end(waiter, { ...reply });
   }
 }

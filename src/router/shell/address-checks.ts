@@ -25,7 +25,7 @@ export interface AddressTrouble {
   readonly trouble: string;
 }
 
-export interface AddressCheckOptions {
+interface AddressCheckOptions {
   readonly connector: Pick<Connector, 'openSession'>;
   /** Where this process connects to for a node's advertised address. */
   readonly addressOf: (node: { readonly id: string; readonly address: string }) => string;
@@ -47,7 +47,7 @@ class Check {
   readonly #peer: Peer;
   readonly #advertised: string;
   readonly #tell: (check: AddressCheck) => void;
-  #session: Session | undefined;
+  #stream: Session | undefined;
   #cancel = (): void => {};
   #failures = 0;
   #stopped = false;
@@ -71,7 +71,7 @@ class Check {
   stop(): void {
     this.#stopped = true;
     this.#cancel();
-    this.#session?.close();
+    this.#stream?.close();
   }
 
   #attempt(): void {
@@ -79,20 +79,20 @@ class Check {
     const { protocolMax = PROTOCOL_MAX } = this.#options;
     const hello = makeHello({ role: 'router', clusterId, expectedNode: nodeId, protocolMax });
     let verdict: string | null = null;
-    const session = this.#options.connector.openSession(this.address, hello, {
+    const stream = this.#options.connector.openSession(this.address, hello, {
       onWelcome: (welcome) => {
         verdict = welcome.boot === boot ? '' : `another process answers there as ${nodeId}`;
-        session.close();
+        stream.close();
       },
       onReplies: () => {},
       onGoaway: () => {},
       onEnd: (error) => this.#found(verdict ?? describe(error)),
     });
-    this.#session = session;
+    this.#stream = stream;
   }
 
   #found(trouble: string): void {
-    this.#session = undefined;
+    this.#stream = undefined;
     if (this.#stopped) return;
     if (trouble === '') {
       if (this.trouble !== '') this.#announce('');

@@ -5,7 +5,7 @@ import type { NodeRecord, PartitionRecord, Topology } from '../../common/topolog
 import type { PartitionScrub, ScrubReply } from '../../wire/protocol/admin-messages.ts';
 import type { ScrubOrder } from '../../wire/protocol/contract.ts';
 import { blankScrub } from '../../wire/protocol/scrub.ts';
-import { ClusterScrubs, type ScrubSurroundings } from './cluster-scrubs.ts';
+import { ClusterScrubs, type ClusterScrubsOptions } from './cluster-scrubs.ts';
 
 const NODES = ['n1', 'n2', 'n3'];
 const opened: ClusterScrubs[] = [];
@@ -42,7 +42,7 @@ class FakeCluster {
   readonly scrubs: ClusterScrubs;
   readonly #runs = new Map<number, readonly number[]>();
 
-  constructor(leaders: readonly (string | null)[], more: Partial<ScrubSurroundings> = {}) {
+  constructor(leaders: readonly (string | null)[], more: Partial<ClusterScrubsOptions> = {}) {
     this.records = leaders.map((leader, partition) => recordOf(partition, leader));
     this.scrubs = new ClusterScrubs({
       topology: () => this.topology(),

@@ -21,7 +21,7 @@ import {
 } from '../../wire/protocol/index.ts';
 
 /** What it needs of its router; times in ms. */
-export interface ScrubSurroundings {
+export interface ClusterScrubsOptions {
   topology(): Topology | null;
   /** Why partitions are not served. */
   unavailable(): ReadonlyMap<number, string>;
@@ -57,12 +57,12 @@ interface Part {
 
 /** Runs of this router process by number. */
 export class ClusterScrubs {
-  readonly #around: ScrubSurroundings;
+  readonly #options: ClusterScrubsOptions;
   readonly #runs = new Map<number, readonly Part[]>();
   #stopped = false;
 
-  constructor(around: ScrubSurroundings) {
-    this.#around = around;
+  constructor(options: ClusterScrubsOptions) {
+    this.#options = options;
   }
 
   /**
@@ -71,7 +71,7 @@ export class ClusterScrubs {
    * not, OVERLOADED
    */
   answer({ run, partitions }: ScrubOrder): ScrubReply {
-    const topology = this.#around.topology();
+    const topology = this.#options.topology();
     if (topology === null) throw new RingkeepError('NOT_READY', 'the cluster is not formed yet');
     const number = run === 0 ? this.#begin(partitions, topology) : run;
     const parts = this.#runs.get(number);
@@ -124,13 +124,13 @@ export class ClusterScrubs {
       const open = parts.filter(({ settled }) => !settled);
       if (open.length === 0) return;
       await Promise.all([...this.#orders(open)].map((order) => this.#carryOut(order)));
-      await delay(this.#around.pollMs ?? POLL_MS, undefined, { ref: false });
+      await delay(this.#options.pollMs ?? POLL_MS, undefined, { ref: false });
     }
   }
 
   /** What to ask of which node next: to begin, and how runs stand that it has begun. Gives up what has no leader. */
   #orders(open: readonly Part[]): Iterable<{ node: NodeRecord; run: number; parts: Part[] }> {
-    const topology = this.#around.topology();
+    const topology = this.#options.topology();
     const nodes = new Map(topology?.nodes.map((node) => [node.id, node]));
     const records = new Map(topology?.records.map((record) => [record.partition, record]));
     const orders = new Map<string, { node: NodeRecord; run: number; parts: Part[] }>();
@@ -153,7 +153,7 @@ export class ClusterScrubs {
     const { node, run, parts } = order;
     try {
       const partitions = run === 0 ? parts.map(({ partition }) => partition) : [];
-      const reply = await this.#around.ask(node, { run, partitions });
+      const reply = await this.#options.ask(node, { run, partitions });
       const found = new Map(reply.partitions.map((scrub) => [scrub.partition, scrub]));
       for (const part of parts) {
         const scrub = found.get(part.partition);
@@ -176,7 +176,7 @@ export class ClusterScrubs {
   }
 
   #leaderOf({ partition }: Part): string | undefined {
-    return this.#around.topology()?.records.find((record) => record.partition === partition)?.leader?.node;
+    return this.#options.topology()?.records.find((record) => record.partition === partition)?.leader?.node;
   }
 
   #take(part: Part, scrub: PartitionScrub): void {
@@ -209,9 +209,9 @@ export class ClusterScrubs {
   }
 
   #lose(part: Part, reason: string, now: number): void {
-    const why = this.#around.unavailable().get(part.partition) ?? reason;
+    const why = this.#options.unavailable().get(part.partition) ?? reason;
     part.status = { ...part.status, reason: why };
-    if (now - part.lostAt < (this.#around.leaderlessMs ?? LEADERLESS_MS)) return;
+    if (now - part.lostAt < (this.#options.leaderlessMs ?? LEADERLESS_MS)) return;
     part.status = { ...part.status, state: 'SCRUB_UNAVAILABLE' };
     this.#settle(part);
   }

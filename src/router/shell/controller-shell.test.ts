@@ -9,13 +9,13 @@ import { makeHello } from '../../wire/protocol/handshake.ts';
 import type { Hello, NodeMessage, ReplicaReport } from '../../wire/protocol/messages.ts';
 import { Controller } from '../controller/controller.ts';
 import type { StoreChange, StoreKey } from '../controller/state/store-entries.ts';
-import { ControllerShell } from './controller-shell.ts';
 import {
   type CasAnswer,
   type TopologyCallback,
   type TopologyStore,
   TopologyTable,
 } from '../store/topology-store.ts';
+import { ControllerShell } from './controller-shell.ts';
 
 /** A store in memory whose writes can be made to end with an unknown outcome, applied or not. */
 class MemoryStore implements TopologyStore {

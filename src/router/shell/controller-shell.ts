@@ -24,22 +24,23 @@ import type {
   ReplicaReport,
   Seal,
 } from '../../wire/protocol/index.ts';
-import type { AddressChecks } from './address-checks.ts';
-import type { Controller } from '../controller/controller.ts';
-import type { RebalanceStatus } from '../controller/replicas/move-plan.ts';
 import type {
   CasEffect,
   CasOutcome,
+  Controller,
   ControllerEvent,
   ControllerStatus,
   Effects,
+  Order,
+  PlanStatus,
   ReadEffect,
-} from '../controller/state/store-entries.ts';
-import { MoveOrders } from '../controller/replicas/move-orders.ts';
+  TransferSizes,
+} from '../controller/index.ts';
+import type { TopologyStore } from '../store/index.ts';
+import type { AddressChecks } from './address-checks.ts';
 import { NodeStream } from './node-stream.ts';
-import type { TopologyStore } from '../store/topology-store.ts';
 
-export interface ControllerShellOptions {
+interface ControllerShellOptions {
   readonly controller: Controller;
   readonly store: TopologyStore;
   /** Told every confirmed change; the first one is full. */
@@ -76,6 +77,7 @@ const HEARD_MS = 1_000;
 const RIVAL_GAP_MS = 2_500;
 const RIVAL_MS = 8_000;
 
+/** Runs one controller. */
 export class ControllerShell implements ControlHandler {
   readonly #options: ControllerShellOptions;
   /** When a node was first, and last, heard to follow another router, without a longer pause between. */
@@ -87,8 +89,11 @@ export class ControllerShell implements ControlHandler {
   readonly #events = new Map<string, number>();
   #timer: NodeJS.Timeout | undefined;
   /** Operators who wait until what they have set is stored. */
-  #ackWaiters: { resolve(acks: AckDefaults): void; reject(error: RingkeepError): void }[] = [];
-  readonly #moves: MoveOrders;
+  readonly #waiters = new Set<Order<void> & { reject(error: unknown): void }>();
+  readonly #sizes: TransferSizes = {
+    bytesOf: (partition, node) => this.#streams.get(node)?.figures.get(partition)?.bytes ?? 0,
+    copiedOf: (partition, node) => this.#streams.get(node)?.figures.get(partition)?.copied ?? 0,
+  };
   #announced = false;
   #draining = false;
   #stopped = false;
@@ -96,10 +101,6 @@ export class ControllerShell implements ControlHandler {
   constructor(options: ControllerShellOptions) {
     this.#options = options;
     this.#controller = options.controller;
-    this.#moves = new MoveOrders(options.controller, {
-      bytesOf: (partition) => this.#sizeOf(partition),
-      copiedOf: (partition, node) => this.#streams.get(node)?.copied(partition) ?? 0,
-    });
   }
 
   /** Loads the store into the core and starts its clock. Rejects with the store's error. */
@@ -126,8 +127,8 @@ export class ControllerShell implements ControlHandler {
     this.#streams.clear();
     const text = 'the router stopped before the topology store had answered';
     const error = new RingkeepError('SHUTTING_DOWN', text, 'unknown');
-    for (const { reject } of this.#ackWaiters.splice(0)) reject(error);
-    this.#moves.stop(error);
+    for (const { reject } of this.#waiters) reject(error);
+    this.#waiters.clear();
   }
 
   get formed(): boolean {
@@ -152,37 +153,42 @@ export class ControllerShell implements ControlHandler {
    * Rejects with RingkeepError NOT_READY before the cluster is formed, INVALID_ARGUMENT, SHUTTING_DOWN.
    */
   async setAck({ keyspace, ack }: AckChange): Promise<AckDefaults> {
-    if (this.#stopped) throw new RingkeepError('SHUTTING_DOWN', 'the router is stopping');
-    if (!this.#controller.formed) throw new RingkeepError('NOT_READY', 'the cluster is not formed yet');
+    this.#checkReady();
     this.#controller.setAck(keyspace, ack);
-    this.#schedule();
-    return new Promise((resolve, reject) => this.#ackWaiters.push({ resolve, reject }));
+    return this.#answer({
+      isStored: () => this.#controller.acks !== null,
+      reply: () => this.#controller.acks!,
+    });
   }
 
-  /** Does what an operator asks for of moves; see `MoveOrders.answer`. */
+  /** Takes an order about moves; resolves with how they stand once it is stored. Rejects as `setAck` does. */
   async moves(request: MovesRequest): Promise<MovesReply> {
+    this.#checkReady();
+    return this.#answer(this.#controller.moves.take(performance.now(), request, this.#sizes));
+  }
+
+  #checkReady(): void {
     if (this.#stopped) throw new RingkeepError('SHUTTING_DOWN', 'the router is stopping');
-    return this.#moves.answer(request, performance.now(), () => this.#schedule());
+    if (!this.formed) throw new RingkeepError('NOT_READY', 'the cluster is not formed yet');
+  }
+
+  #answer<Reply>({ isStored, reply }: Order<Reply>): Reply | Promise<Reply> {
+    if (isStored === undefined) return reply();
+    this.#schedule();
+    return new Promise((resolve, reject) =>
+      this.#waiters.add({ isStored, reply: () => resolve(reply()), reject }),
+    );
   }
 
   /** Returns how the moves stand; null before the cluster is formed. */
-  moveStatus(): RebalanceStatus | null {
+  moveStatus(): PlanStatus | null {
     return this.#controller.formed ? this.#controller.moves.status(performance.now()) : null;
-  }
-
-  /** Of a replica, as its leader's node has told it. */
-  #sizeOf(partition: number): number {
-    const leader = this.#controller.moves.leaderOf(partition);
-    return leader === null ? 0 : (this.#streams.get(leader)?.size(partition) ?? 0);
   }
 
   /** Returns the reasons of partitions that are not served. */
   unavailable(): Map<number, string> {
-    const reasons = new Map<number, string>();
-    for (const { partition, unavailable } of this.#controller.status().partitions) {
-      if (unavailable !== '') reasons.set(partition, unavailable);
-    }
-    return reasons;
+    const unserved = this.status().partitions.filter(({ unavailable }) => unavailable !== '');
+    return new Map(unserved.map(({ partition, unavailable }) => [partition, unavailable]));
   }
 
   /** Returns what attached nodes last said of themselves. */
@@ -197,7 +203,7 @@ export class ControllerShell implements ControlHandler {
 
   /** Returns what attached nodes have said that they speak. */
   nodeProtocols(): NodeProtocol[] {
-    return [...this.#streams.values()].map(({ id, protocolMax }) => ({ node: id, protocol: protocolMax }));
+    return [...this.#streams.values()].map(({ id, hello }) => ({ node: id, protocol: hello.protocolMax }));
   }
 
   /** Returns the last reports of recorded leaders. */
@@ -256,9 +262,10 @@ export class ControllerShell implements ControlHandler {
   }
 
   #replace(present: NodeStream, next: NodeStream, now: number): void {
-    const another = present.incarnation !== next.incarnation || present.boot > next.boot;
+    const { incarnation, boot } = next.hello;
+    const another = present.hello.incarnation !== incarnation || present.hello.boot > boot;
     if (another && now - present.heardAt < HEARD_MS) {
-      this.#options.log.error('node_id_in_use', { node: next.id, incarnation: next.incarnation });
+      this.#options.log.error('node_id_in_use', { node: next.id, incarnation });
       throw new RingkeepError('UNAVAILABLE', `another process is attached as node "${next.id}"`);
     }
     this.#streams.delete(present.id);
@@ -270,9 +277,8 @@ export class ControllerShell implements ControlHandler {
     if (this.#stopped || this.#streams.get(stream.id) !== stream) return;
     const now = performance.now();
     stream.hear(message, now);
-    const { heartbeat, sealReplies, reports } = message;
-    this.#tellDamage(stream.id, reports);
-    this.#controller.nodeMessage(now, stream.id, { heartbeat, sealReplies, reports });
+    this.#tellDamage(stream.id, message.reports);
+    this.#controller.nodeMessage(now, stream.id, message);
     this.#schedule();
   }
 
@@ -313,10 +319,17 @@ export class ControllerShell implements ControlHandler {
       this.#streams.get(node)?.fail(new RingkeepError(code, message));
     }
     if (effects.push !== null) this.#broadcast(effects.push);
-    this.#order(effects);
-    const acks = this.#controller.acks;
-    if (acks !== null) for (const { resolve } of this.#ackWaiters.splice(0)) resolve(acks);
-    this.#moves.look(performance.now());
+    this.#sendOrders(effects);
+    if (this.formed) this.#controller.moves.measure(performance.now(), this.#sizes);
+    for (const waiter of this.#waiters) {
+      if (!waiter.isStored?.()) continue;
+      this.#waiters.delete(waiter);
+      try {
+        waiter.reply();
+      } catch (error) {
+        waiter.reject(error);
+      }
+    }
   }
 
   #broadcast(change: Topology): void {
@@ -326,7 +339,7 @@ export class ControllerShell implements ControlHandler {
     this.#announced = true;
   }
 
-  #order(effects: Effects): void {
+  #sendOrders(effects: Effects): void {
     if (effects.seals.length + effects.prepares.length === 0) return;
     const orders = new Map<string, { seals: Seal[]; prepares: Prepare[] }>();
     const of = (node: string): { seals: Seal[]; prepares: Prepare[] } => {

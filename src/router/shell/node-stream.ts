@@ -3,10 +3,12 @@
  * INVARIANT: Seals and Prepares go only to a node that has been sent every topology before them, or a newer full one;
  * what cannot be sent now is dropped, since the controller core repeats it.
  */
+import type { RingkeepError } from '../../common/errors.ts';
 import type { Topology } from '../../common/topology.ts';
 import type {
   ControlPush,
   Heartbeat,
+  Hello,
   NodeMessage,
   Opening,
   Peer,
@@ -15,32 +17,26 @@ import type {
   ReplicaReport,
   Seal,
 } from '../../wire/protocol/index.ts';
-import type { NodeAttachment } from '../controller/state/store-entries.ts';
+import type { NodeAttachment } from '../controller/index.ts';
 
+/** From the first message of a node to the end of its stream. */
 export class NodeStream {
   readonly id: string;
-  readonly incarnation: string;
-  readonly boot: number;
-  readonly clusterId: string;
-  /** The highest protocol version that it speaks. */
-  readonly protocolMax: number;
+  readonly hello: Hello;
   heartbeat: Heartbeat | null = null;
+  /** Of its replicas, by partition, as it has told them last. */
+  figures: ReadonlyMap<number, ReplicaFigures> = new Map();
   /** Monotonic ms of the last message. */
   heardAt: number;
   readonly #opening: Opening;
   readonly #push: ControlPush;
   readonly #reports = new Map<string, ReplicaReport>();
-  #figures = new Map<number, ReplicaFigures>();
   /** Has been sent a full topology and every change since. */
   #synced = false;
 
   constructor(peer: Peer, opening: Opening, push: ControlPush, now: number) {
-    const { nodeId, incarnation, boot, clusterId, protocolMax } = peer.hello;
-    this.id = nodeId;
-    this.incarnation = incarnation;
-    this.boot = boot;
-    this.clusterId = clusterId;
-    this.protocolMax = protocolMax;
+    this.id = peer.hello.nodeId;
+    this.hello = peer.hello;
     this.heardAt = now;
     this.#opening = opening;
     this.#push = push;
@@ -49,29 +45,14 @@ export class NodeStream {
 
   /** What the controller core is told when the node comes. */
   attachment(): NodeAttachment {
-    return {
-      incarnation: this.incarnation,
-      boot: this.boot,
-      register: this.#opening.register,
-      clusterId: this.clusterId,
-      reports: [...this.#reports.values()],
-      knownTopology: this.#opening.topology,
-    };
+    const { incarnation, boot, clusterId } = this.hello;
+    const { register, topology: knownTopology } = this.#opening;
+    return { incarnation, boot, register, clusterId, reports: [...this.#reports.values()], knownTopology };
   }
 
   /** The newest report of a replica, if there is one. */
   report(partition: number, replica: string): ReplicaReport | undefined {
     return this.#reports.get(`${partition}/${replica}`);
-  }
-
-  /** Bytes of its replica of a partition, about; 0: it has none, or has not told yet. */
-  size(partition: number): number {
-    return this.#figures.get(partition)?.bytes ?? 0;
-  }
-
-  /** Bytes that it has copied of a replica that it does not have yet. */
-  copied(partition: number): number {
-    return this.#figures.get(partition)?.copied ?? 0;
   }
 
   /** Remembers what the node says. */
@@ -81,7 +62,7 @@ export class NodeStream {
     if (heartbeat !== null) {
       this.heartbeat = heartbeat;
       if (heartbeat.figures.length > 0)
-        this.#figures = new Map(heartbeat.figures.map((figures) => [figures.partition, figures]));
+        this.figures = new Map(heartbeat.figures.map((figures) => [figures.partition, figures]));
     }
     for (const report of message.reports) this.#keep(report);
   }
@@ -100,8 +81,8 @@ export class NodeStream {
     if (this.#synced) this.#push.send({ seals, prepares });
   }
 
-  fail(...args: Parameters<ControlPush['fail']>): void {
-    this.#push.fail(...args);
+  fail(error: RingkeepError): void {
+    this.#push.fail(error);
   }
 
   #keep(report: ReplicaReport): void {

@@ -3,7 +3,7 @@ import { partitionRecord, topologyOf } from '../../../test/support/router.ts';
 import type { Topology } from '../../common/topology.ts';
 import type { TopologyPush } from '../../wire/protocol/contract.ts';
 import { makeHello } from '../../wire/protocol/handshake.ts';
-import { TopologyHub } from './topology-watchers.ts';
+import { TopologyWatchers } from './topology-watchers.ts';
 
 const PEER = { hello: makeHello({ role: 'client' }), protocol: 1, remote: '' };
 
@@ -23,13 +23,13 @@ function change(revision: number): Topology {
 
 describe('TopologyHub', () => {
   it('refuses watchers before there is a topology', () => {
-    const hub = new TopologyHub(() => null);
+    const hub = new TopologyWatchers(() => null);
     expect(() => hub.onWatch(PEER, new FakePush())).toThrow('not formed yet');
     expect(hub.watchers).toBe(0);
   });
 
   it('sends the full topology, then every change, until the watcher ends', () => {
-    const hub = new TopologyHub(() => topologyOf([], [], 1));
+    const hub = new TopologyWatchers(() => topologyOf([], [], 1));
     const push = new FakePush();
     const sink = hub.onWatch(PEER, push);
     hub.broadcast(change(2));
@@ -45,7 +45,7 @@ describe('TopologyHub', () => {
 
   it('sends a watcher that is behind nothing, and then one full topology', () => {
     let revision = 1;
-    const hub = new TopologyHub(() => topologyOf([], [], revision));
+    const hub = new TopologyWatchers(() => topologyOf([], [], revision));
     const slow = new FakePush();
     hub.onWatch(PEER, slow);
     slow.bufferedBytes = 2 * 1024 * 1024;

@@ -16,7 +16,8 @@ interface Watcher {
   behind: boolean;
 }
 
-export class TopologyHub implements TopologyHandler {
+/** All who watch the topology at this router. */
+export class TopologyWatchers implements TopologyHandler {
   readonly #full: () => Topology | null;
   readonly #watchers = new Set<Watcher>();
 

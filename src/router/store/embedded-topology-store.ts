@@ -20,7 +20,7 @@ import { assert, type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import { hashBytes } from '../../common/native-hash.ts';
 import { StoreDamage } from '../../common/tables/files.ts';
 import { checkDatabase } from '../../common/tables/table-check.ts';
-import type { StoreChange, StoreEntry, StoreKey } from '../controller/state/store-entries.ts';
+import type { StoreChange, StoreEntry, StoreKey } from '../controller/index.ts';
 import {
   type CasAnswer,
   checkChanges,
@@ -148,24 +148,25 @@ export async function openEmbeddedTopologyStore(
   directory: string,
   options: EmbeddedTopologyStoreOptions = {},
 ): Promise<EmbeddedTopologyStore> {
-  let database: Rows | null = null;
+  let opened: Pick<Rows, 'close'> | null = null;
   try {
     // LevelDB may end the process where it reads a damaged table.
     await checkDatabase(directory);
     const level = await openLevel(directory, SIZES);
-    database = level;
+    opened = level;
     const rows = await level.iterator().all();
-    database = await durableRows(level, directory);
+    const database = await durableRows(level, directory);
+    opened = database;
     if (rows.length === 0) {
       const header = { storeId: randomBytes(8).toString('hex'), digest: toHex(0n) } satisfies Header;
       const row = encodeRow(HEADER_KEY, 0, header);
-      await database.batch([{ type: 'put', key: Buffer.from(HEADER_KEY), value: row }], { sync: true });
+      await database.write([{ type: 'put', key: Buffer.from(HEADER_KEY), value: row }]);
       rows.push([Buffer.from(HEADER_KEY), row]);
     }
     return new EmbeddedTopologyStore(database, restore(rows), options);
   } catch (error) {
     // The first error counts; one of closing would only hide it.
-    await database?.close().catch(() => undefined);
+    await opened?.close().catch(() => undefined);
     throw toOpenError(error);
   }
 }
@@ -174,7 +175,7 @@ export async function openEmbeddedTopologyStore(
 async function durableRows(level: LevelDatabase, path: string): Promise<Rows> {
   const directory = await openDirectory(path);
   return {
-    batch: (rows, options) => level.batch(rows, options).then(() => directory.sync()),
+    write: (rows) => level.batch(rows, { sync: true }).then(() => directory.sync()),
     close: () => level.close().finally(() => directory.close()),
   };
 }
@@ -183,15 +184,15 @@ async function durableRows(level: LevelDatabase, path: string): Promise<Rows> {
 export function volatileTopologyStore(): EmbeddedTopologyStore {
   const state = { storeId: randomBytes(8).toString('hex'), revision: 0, entries: new Map() };
   const nothing = async (): Promise<void> => {};
-  return new EmbeddedTopologyStore({ batch: nothing, close: nothing }, { state, hashes: new Map() }, {});
+  return new EmbeddedTopologyStore({ write: nothing, close: nothing }, { state, hashes: new Map() }, {});
 }
+
+type Put = { type: 'put'; key: Uint8Array; value: Uint8Array };
 
 /** Where an open store writes; it reads from memory. */
 interface Rows {
-  batch(
-    rows: { type: 'put'; key: Uint8Array; value: Uint8Array }[],
-    options: { sync: boolean },
-  ): Promise<void>;
+  /** Resolves when they are durable. */
+  write(rows: Put[]): Promise<void>;
   close(): Promise<void>;
 }
 
@@ -310,13 +311,9 @@ export class EmbeddedTopologyStore implements TopologyStore {
         return null;
       },
       settle: (error) => {
-        if (error === null) done(null, result);
-        else
-          done(
-            new RingkeepError(error.code, 'the topology store cannot be read', 'not_applied', {
-              cause: error,
-            }),
-          );
+        if (error === null) return done(null, result);
+        const text = 'the topology store cannot be read';
+        done(new RingkeepError(error.code, text, 'not_applied', { cause: error }));
       },
     });
   }
@@ -348,7 +345,7 @@ export class EmbeddedTopologyStore implements TopologyStore {
     }
     const commits = group.map((job) => job.decide());
     const batch = this.#encode(commits.filter((commit) => commit !== null));
-    const written = batch.length === 0 ? Promise.resolve() : this.#database.batch(batch, { sync: true });
+    const written = batch.length === 0 ? Promise.resolve() : this.#database.write(batch);
     void written.then(
       () => this.#endGroup(group, commits, null),
       (error: unknown) => {
@@ -375,7 +372,7 @@ export class EmbeddedTopologyStore implements TopologyStore {
   /**
    * Returns the rows that bring the disk to the state after `commits`: each key's newest row, and the header.
    */
-  #encode(commits: readonly StoreCommit[]): { type: 'put'; key: Uint8Array; value: Uint8Array }[] {
+  #encode(commits: readonly StoreCommit[]): Put[] {
     const last = commits.at(-1);
     if (last === undefined) return [];
     const newest = new Map<StoreKey, StoreEntry>();

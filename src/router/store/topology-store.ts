@@ -1,7 +1,7 @@
 /**
  * The interface to where the topology lives, and its semantics as a pure table. Implementations:
  * `embedded-topology-store.ts` (one machine), the simulator's, and one on etcd may follow. It knows the shape
- * of an entry but none of the rules of a record: those are the controller's (`controller/record-rules.ts`).
+ * of an entry but none of the rules of a record: those are the controller's (`record-rules.ts`).
  * INVARIANT: commits are in one order, each all or nothing, and each gives the store the next revision. An
  * entry's own revision is chosen by its writer and only grows; entries are never deleted, so equal revisions
  * mean equal writes.
@@ -9,7 +9,7 @@
  * back.
  */
 import { assert, type RingkeepError } from '../../common/errors.ts';
-import type { StoreChange, StoreEntry, StoreKey } from '../controller/state/store-entries.ts';
+import type { StoreChange, StoreEntry, StoreKey } from '../controller/index.ts';
 
 /** All of a store at one revision. */
 export interface StoreState {

@@ -7,15 +7,19 @@
  * INVARIANT: an old cluster is brought back into an empty store only, never beside the records of a begun new one.
  */
 import { ACK_DEFAULTS } from '../../../common/topology.ts';
-import { placePartitions } from '../replicas/placement-rule.ts';
-import { type Context, emit } from '../state/context.ts';
-import type { NodeState } from '../state/nodes.ts';
-import { bootstrapRecord, checkTransition } from '../state/record-rules.ts';
-import type { ClusterRecord, Mode, StoreEntry } from '../state/store-entries.ts';
+import { placePartitions } from '../replicas/index.ts';
+import {
+  bootstrapRecord,
+  type Context,
+  checkTransition,
+  emit,
+  type NodeState,
+  type StoreEntry,
+} from '../state/index.ts';
 
-/** Where the formation stands: `waitingFor` is for operators. */
+/** Where the formation stands: `waitingFor` is for operators, and empty when nothing is waited for. */
 export interface Formation {
-  readonly mode: Mode;
+  readonly mode: 'starting' | 'waiting' | 'forming' | 'active' | 'fatal';
   readonly waitingFor: string;
 }
 
@@ -65,7 +69,7 @@ function bringBack(context: Context, nodes: readonly NodeState[]): Formation {
   const { clusterId, partitions, replicationFactor, acks = null, moves = null } = newest;
   if (!context.store.busy('cluster')) {
     emit(context, 'warn', 'cluster_record_rebuilt', { clusterId, partitions, replicationFactor });
-    writeCluster(context, { clusterId, partitions, replicationFactor, acks, moves });
+    context.store.writeCluster({ clusterId, partitions, replicationFactor, acks, moves });
   }
   return { mode: 'forming', waitingFor: 'the cluster record' };
 }
@@ -79,32 +83,28 @@ function hasPartitions(context: Context): boolean {
   );
 }
 
-function writeCluster(context: Context, value: ClusterRecord): void {
-  context.store.write([{ key: 'cluster', revision: context.store.revisionOf('cluster') + 1, value }]);
-}
-
 /** Creates what is missing: partition records in chunks, then the cluster record. */
 function form(context: Context, nodes: readonly NodeState[], clusterId: string): Formation {
-  const { partitions, bootstrapChunk } = { ...context.options.bootstrap, ...context.options };
-  const count = context.options.bootstrap.partitions;
+  const { bootstrap, bootstrapChunk } = context.options;
+  const { partitions } = bootstrap;
   const missing: number[] = [];
   let busy = context.store.busy('cluster');
-  for (let partition = 0; partition < count; partition += 1) {
+  for (let partition = 0; partition < partitions; partition += 1) {
     if (context.store.busy(`partition/${partition}`)) busy = true;
     else if (context.store.partition(partition) === null) missing.push(partition);
   }
-  const progress = `${count - missing.length} of ${partitions} partition records`;
+  const progress = `${partitions - missing.length} of ${partitions} partition records`;
   if (busy) return { mode: 'forming', waitingFor: progress };
-  const replicationFactor = Math.min(context.options.bootstrap.replicationFactor, nodes.length);
+  const replicationFactor = Math.min(bootstrap.replicationFactor, nodes.length);
   if (missing.length === 0) {
-    emit(context, 'info', 'cluster_formed', { clusterId, partitions: count, replicationFactor });
-    const acks = { ...ACK_DEFAULTS, cluster: context.options.bootstrap.ack ?? ACK_DEFAULTS.cluster };
-    const moves = context.options.bootstrap.moves ?? null;
-    writeCluster(context, { clusterId, partitions: count, replicationFactor, acks, moves });
+    emit(context, 'info', 'cluster_formed', { clusterId, partitions, replicationFactor });
+    const acks = { ...ACK_DEFAULTS, cluster: bootstrap.ack ?? ACK_DEFAULTS.cluster };
+    const moves = bootstrap.moves ?? null;
+    context.store.writeCluster({ clusterId, partitions, replicationFactor, acks, moves });
     return { mode: 'forming', waitingFor: 'the cluster record' };
   }
   const placement = placePartitions({
-    partitions: count,
+    partitions,
     replicationFactor,
     nodes: nodes.map((node) => ({ id: node.id, zone: node.register.zone })),
   });

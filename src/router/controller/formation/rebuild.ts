@@ -6,9 +6,16 @@
  */
 import { type PartitionRecord, quorumSize, type Replica } from '../../../common/topology.ts';
 import type { ReplicaReport } from '../../../wire/protocol/index.ts';
-import { type Context, emit, type PartitionState } from '../state/context.ts';
-import { isHeldByQuorum } from '../leaders/failover.ts';
-import { checkRebuilt, REVISION_JUMP, sameSet } from '../state/record-rules.ts';
+import { isHeldByQuorum } from '../leaders/index.ts';
+import {
+  type Context,
+  checkRebuilt,
+  emit,
+  type PartitionState,
+  quorumSets,
+  REVISION_JUMP,
+  sameSet,
+} from '../state/index.ts';
 
 /** A promise or a record that once was in a store: at `epoch` these sets were reserved. */
 interface Evidence {
@@ -47,11 +54,7 @@ function reportsOf(context: Context, partition: number): Map<string, ReplicaRepo
 }
 
 /** What the highest evidence says, or what is missing to know it. */
-interface Finding {
-  readonly voters: readonly Replica[];
-  readonly previousVoters: readonly Replica[];
-  readonly configuration: number;
-}
+type Finding = Pick<Evidence, 'voters' | 'previousVoters' | 'configuration'>;
 
 function unheard(set: readonly Replica[], heard: ReadonlyMap<string, ReplicaReport>): Replica[] {
   return set.filter((replica) => !heard.has(replica.id));
@@ -114,13 +117,10 @@ function find(
   // A promise that was raised by an append knows no previous voters; one that was sealed does.
   const paired = settled.find((one) => one.previousVoters.length > 0);
   const previousVoters = established ? [] : (paired?.previousVoters ?? []);
-  for (const [name, set] of [
-    ['voters', voters],
-    ['previous voters', previousVoters],
-  ] as const) {
+  for (const [name, set] of quorumSets(voters, previousVoters)) {
     const silent = unheard(set, heard);
     const have = set.length - silent.length;
-    if (set.length === 0 || have >= quorumSize(set.length)) continue;
+    if (have >= quorumSize(set.length)) continue;
     const nodes = silent.map((replica) => replica.node).join(', ');
     return `${have} of ${quorumSize(set.length)} ${name} heard of; waiting for ${nodes}`;
   }
@@ -154,11 +154,7 @@ export function stepRebuild(context: Context, state: PartitionState): void {
     established: false,
   };
   checkRebuilt(state.record, next);
-  emit(context, 'warn', 'record_rebuilt', {
-    partition,
-    epoch,
-    configuration: next.configuration,
-    heard: heard.size,
-  });
+  const { configuration } = next;
+  emit(context, 'warn', 'record_rebuilt', { partition, epoch, configuration, heard: heard.size });
   context.store.write([{ key: `partition/${partition}`, revision: next.revision, value: next }]);
 }

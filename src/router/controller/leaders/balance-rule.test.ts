@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { countLeaders, findLeaderMoves, findLoadMoves, type LoadedLeadership } from './balance-rule.ts';
+import { balanceByCount, balanceByLoad, countLeaders, type LoadedLeadership } from './balance-rule.ts';
 
 describe('findLeaderMoves', () => {
   it('finds a chain where the fullest and the emptiest node share no partition', () => {
@@ -9,7 +9,7 @@ describe('findLeaderMoves', () => {
       ['b', 2],
       ['c', 1],
     ]);
-    const moves = findLeaderMoves(counts, [
+    const moves = balanceByCount(counts, [
       { partition: 0, leader: 'a', candidates: ['b'] },
       { partition: 1, leader: 'b', candidates: ['c'] },
     ]);
@@ -24,12 +24,12 @@ describe('findLeaderMoves', () => {
       ['a', 2],
       ['b', 1],
     ]);
-    expect(findLeaderMoves(even, [{ partition: 0, leader: 'a', candidates: ['b'] }])).toEqual([]);
+    expect(balanceByCount(even, [{ partition: 0, leader: 'a', candidates: ['b'] }])).toEqual([]);
     const stuck = new Map([
       ['a', 5],
       ['b', 0],
     ]);
-    expect(findLeaderMoves(stuck, [{ partition: 0, leader: 'a', candidates: ['c'] }])).toEqual([]);
+    expect(balanceByCount(stuck, [{ partition: 0, leader: 'a', candidates: ['c'] }])).toEqual([]);
   });
 });
 
@@ -64,8 +64,8 @@ function loadsOf(leaderships: readonly LoadedLeadership[]): Map<string, number> 
   return loads;
 }
 
-function find(leaderships: readonly LoadedLeadership[], least = 1): ReturnType<typeof findLoadMoves> {
-  return findLoadMoves(countLeaders(NODES, leaderships), leaderships, least);
+function find(leaderships: readonly LoadedLeadership[], least = 1): ReturnType<typeof balanceByLoad> {
+  return balanceByLoad(countLeaders(NODES, leaderships), leaderships, least);
 }
 
 describe('findLoadMoves', () => {
@@ -89,7 +89,7 @@ describe('findLoadMoves', () => {
       ['b', 1],
       ['c', 0],
     ]);
-    expect(findLoadMoves(counts, leaderships, 1)).toEqual([{ partition: 1, from: 'a', to: 'c' }]);
+    expect(balanceByLoad(counts, leaderships, 1)).toEqual([{ partition: 1, from: 'a', to: 'c' }]);
   });
 
   it('leaves alone what cannot be helped, what is about even, and what is not worth it', () => {
@@ -97,7 +97,7 @@ describe('findLoadMoves', () => {
     expect(find(cluster([110, 100, 100, 100, 100, 100, 100, 100]))).toEqual([]);
     expect(find(cluster([50, 1, 1, 1, 50, 1, 1, 1]), 100)).toEqual([]);
     expect(find(cluster([0, 0, 0, 0]))).toEqual([]);
-    expect(findLoadMoves(new Map(), [], 1)).toEqual([]);
+    expect(balanceByLoad(new Map(), [], 1)).toEqual([]);
   });
 
   it('ends, never makes the busiest busier, keeps the numbers even, and leaves nothing that would help', () => {

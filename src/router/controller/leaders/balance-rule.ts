@@ -1,9 +1,9 @@
 /**
  * Spreads leaderships: which partitions to hand over so that the numbers of leaders per node differ by at most one, and, as far as
  * that leaves a choice, so that the nodes take about as many requests.
- * Pure graph work, used for the first leaders of a cluster and by the controller's balancer; it moves nothing itself.
+ * Pure graph work, used for the first leaders of a cluster and by `balance-steps.ts`; it begins none itself.
  * A single hand-over from the fullest to the emptiest node is not always possible (they may share no partition), so
- * moves are found as shortest paths over "leads a partition that the other votes on" (augmenting paths, as in flow).
+ * handovers are found as shortest paths over "leads a partition that the other votes on" (augmenting paths, as in flow).
  */
 
 /** A partition that may be handed over: its leader's node and the nodes that could lead it instead. */
@@ -19,7 +19,7 @@ export interface LoadedLeadership extends Leadership {
 }
 
 /** Hand `partition` over from one node to another. */
-export interface LeaderMove {
+export interface Handover {
   readonly partition: number;
   readonly from: string;
   readonly to: string;
@@ -39,15 +39,15 @@ export function countLeaders(
 }
 
 /**
- * Returns the moves of one improvement: together they take one leader from a node that has at least two more than the
+ * Returns the handovers of one improvement: together they take one leader from a node that has at least two more than the
  * node that gets one. Empty when the spread is at most one, or when no chain of hand-overs can improve it.
- * `counts` holds the nodes that may lead; it may count leaderships that are not listed (and so cannot move).
+ * `counts` holds the nodes that may lead; it may count leaderships that are not listed (and so cannot be handed over).
  */
-export function findLeaderMoves(
+export function balanceByCount(
   counts: ReadonlyMap<string, number>,
   leaderships: readonly Leadership[],
-): LeaderMove[] {
-  const edges = new Map<string, LeaderMove[]>();
+): Handover[] {
+  const edges = new Map<string, Handover[]>();
   for (const { partition, leader, candidates } of leaderships) {
     for (const to of candidates) {
       if (to === leader || !counts.has(to) || !counts.has(leader)) continue;
@@ -71,17 +71,17 @@ function shortestPath(
   source: string,
   targetCountMax: number,
   counts: ReadonlyMap<string, number>,
-  edges: ReadonlyMap<string, readonly LeaderMove[]>,
-): LeaderMove[] {
-  const arrivedBy = new Map<string, LeaderMove | null>([[source, null]]);
+  edges: ReadonlyMap<string, readonly Handover[]>,
+): Handover[] {
+  const arrivedBy = new Map<string, Handover | null>([[source, null]]);
   let level = [source];
   while (level.length > 0) {
     const next: string[] = [];
     for (const node of level) {
-      for (const move of edges.get(node) ?? []) {
-        if (arrivedBy.has(move.to)) continue;
-        arrivedBy.set(move.to, move);
-        next.push(move.to);
+      for (const handover of edges.get(node) ?? []) {
+        if (arrivedBy.has(handover.to)) continue;
+        arrivedBy.set(handover.to, handover);
+        next.push(handover.to);
       }
     }
     const ends = next.filter((node) => counts.get(node)! <= targetCountMax);
@@ -92,12 +92,12 @@ function shortestPath(
   return [];
 }
 
-function unwind(end: string, arrivedBy: ReadonlyMap<string, LeaderMove | null>): LeaderMove[] {
-  const path: LeaderMove[] = [];
-  let move = arrivedBy.get(end);
-  while (move !== null && move !== undefined) {
-    path.unshift(move);
-    move = arrivedBy.get(move.from);
+function unwind(end: string, arrivedBy: ReadonlyMap<string, Handover | null>): Handover[] {
+  const path: Handover[] = [];
+  let handover = arrivedBy.get(end);
+  while (handover !== null && handover !== undefined) {
+    path.unshift(handover);
+    handover = arrivedBy.get(handover.from);
   }
   return path;
 }
@@ -111,11 +111,11 @@ const GAIN = 0.1;
  * without giving any node more than that; empty when none takes too much, or nothing helps (one partition that takes it all).
  * The numbers of leaders still differ by at most one. `least`: requests per second that a hand-over is worth.
  */
-export function findLoadMoves(
+export function balanceByLoad(
   counts: ReadonlyMap<string, number>,
   leaderships: readonly LoadedLeadership[],
   least: number,
-): LeaderMove[] {
+): Handover[] {
   const loads = new Map([...counts.keys()].map((node) => [node, 0]));
   const led = new Map<string, LoadedLeadership[]>([...counts.keys()].map((node) => [node, []]));
   for (const leadership of leaderships) {
@@ -128,8 +128,8 @@ export function findLoadMoves(
   const busiest = [...loads].sort((a, b) => b[1] - a[1] || (a[0] < b[0] ? -1 : 1));
   for (const [node, load] of busiest) {
     if (load <= mean * (1 + EXCESS)) break;
-    const moves = bestRelief(node, { counts, loads, led }, Math.max(least, mean * GAIN));
-    if (moves.length > 0) return moves;
+    const handovers = bestRelief(node, { counts, loads, led }, Math.max(least, mean * GAIN));
+    if (handovers.length > 0) return handovers;
   }
   return [];
 }
@@ -141,14 +141,14 @@ interface LoadView {
 }
 
 /** What lowers the larger of two nodes' loads most, one of them `from`, by at least `gain`. */
-function bestRelief(from: string, { counts, loads, led }: LoadView, gain: number): LeaderMove[] {
-  let best: LeaderMove[] = [];
+function bestRelief(from: string, { counts, loads, led }: LoadView, gain: number): Handover[] {
+  let best: Handover[] = [];
   let lowest = loads.get(from)! - gain;
-  const consider = (to: string, shift: number, moves: () => LeaderMove[]): void => {
+  const consider = (to: string, shift: number, handovers: () => Handover[]): void => {
     const after = Math.max(loads.get(from)! - shift, loads.get(to)! + shift);
     if (after > lowest || (after === lowest && best.length > 0)) return;
     lowest = after;
-    best = moves();
+    best = handovers();
   };
   for (const given of led.get(from)!) {
     for (const to of given.candidates) {
@@ -163,4 +163,24 @@ function bestRelief(from: string, { counts, loads, led }: LoadView, gain: number
     }
   }
   return best;
+}
+
+/** Chooses one leader per partition among its voters, evenly. */
+export function spreadLeaders(voters: readonly (readonly string[])[], nodes: readonly string[]): string[] {
+  const counts = countLeaders(nodes, []);
+  const leaders = voters.map((candidates) => {
+    const leader = candidates.reduce((best, node) => (counts.get(node)! < counts.get(best)! ? node : best));
+    counts.set(leader, counts.get(leader)! + 1);
+    return leader;
+  });
+  for (;;) {
+    const leaderships = leaders.map((leader, partition) => ({
+      partition,
+      leader,
+      candidates: voters[partition]!,
+    }));
+    const handovers = balanceByCount(countLeaders(nodes, leaderships), leaderships);
+    if (handovers.length === 0) return leaders;
+    for (const { partition, to } of handovers) leaders[partition] = to;
+  }
 }

@@ -1,19 +1,19 @@
 /**
- * Spreads the leaders over the nodes when all has been quiet for a while: by number first, then by the requests that they take. Decides
- * what to hand over (`leader-balance.ts`) and begins it (`planner.ts`).
+ * Begins hand-overs of leaders: away from nodes that drain, and to balance the nodes when all has been quiet for a while, by
+ * number first, then by the requests that they take. Which ones balance them, `balance-rule.ts` says.
  */
-import { findLeaderMoves, findLoadMoves, type LeaderMove, type LoadedLeadership } from './balance-rule.ts';
-import type { Context } from '../state/context.ts';
-import { canLead, countPlans, isSteady, startPlan } from './planned-change.ts';
+import type { Context, PartitionState } from '../state/index.ts';
+import { balanceByCount, balanceByLoad, type Handover, type LoadedLeadership } from './balance-rule.ts';
+import { bestTarget, canLead, countChanges, startChange } from './planned-change.ts';
 
 /** How often it is looked at what leaders take: their nodes tell it every few seconds. */
 const LOOK_MS = 1_000;
 
 /** One step: hands at most two leaderships over. */
-export function balance(context: Context, now: number): void {
+export function balanceLeaders(context: Context, now: number): void {
   const { options, nodes, store } = context;
   if (now - context.quietSince < options.balanceAfterMs) return;
-  if (countPlans(context, () => true) >= options.plannedMax) return;
+  if (countChanges(context, () => true) >= options.plannedMax) return;
   const counts = new Map(nodes.leadable().map((node) => [node, 0]));
   if (counts.size < 2) return;
   const leaderships: LoadedLeadership[] = [];
@@ -21,8 +21,8 @@ export function balance(context: Context, now: number): void {
   for (const state of context.partitions.values()) {
     const { record, partition } = state;
     if (record === null || record.leader === null) return;
-    // A hand-over under way counts where it leads to, and cannot be moved again meanwhile.
-    const heading = record.voters.find((replica) => replica.id === state.plan?.preferred);
+    // A hand-over under way counts where it leads to, and cannot be handed over again meanwhile.
+    const heading = record.voters.find((replica) => replica.id === state.change?.preferred);
     const leader = heading?.node ?? record.leader.node;
     if (counts.has(leader)) counts.set(leader, counts.get(leader)! + 1);
     youngest = Math.max(youngest, state.recordSince);
@@ -31,20 +31,37 @@ export function balance(context: Context, now: number): void {
     const load = nodes.loadOf(partition, record.leader.node);
     leaderships.push({ partition, leader, load, candidates: candidates.map(({ node }) => node) });
   }
-  const [byCount] = findLeaderMoves(counts, leaderships);
-  if (byCount !== undefined) {
-    handOver(context, byCount, now);
-    return;
-  }
+  const [byCount] = balanceByCount(counts, leaderships);
+  if (byCount !== undefined) return handOver(context, byCount, now);
   // What leaders take is known some time after they have begun: a hand-over is judged before the next one.
   if (now - youngest < options.loadSteadyMs || now - context.loadLookedAt < LOOK_MS) return;
-  if (countPlans(context, () => true) > 0) return;
+  if (countChanges(context, () => true) > 0) return;
   context.loadLookedAt = now;
-  for (const move of findLoadMoves(counts, leaderships, options.loadLeast)) handOver(context, move, now);
+  for (const handover of balanceByLoad(counts, leaderships, options.loadLeast))
+    handOver(context, handover, now);
 }
 
-function handOver(context: Context, { partition, to }: LeaderMove, now: number): void {
+function handOver(context: Context, { partition, to }: Handover, now: number): void {
   const state = context.partitions.get(partition)!;
   const target = state.record!.voters.find(({ node }) => node === to)!;
-  startPlan(context, state, now, 'balance', target.id, null);
+  startChange(context, state, now, 'balance', target.id, null);
+}
+
+/** Hands every leadership of draining nodes over, several at once. Without another level voter it stays. */
+export function drainLeaders(context: Context, now: number): void {
+  let active = countChanges(context, (change) => change.reason === 'drain');
+  for (const state of context.partitions.values()) {
+    if (active >= context.options.drainMax) return;
+    if (!isSteady(state, now) || context.store.busy(`partition/${state.partition}`)) continue;
+    if (!context.nodes.isDraining(state.record!.leader!.node)) continue;
+    const target = bestTarget(context, state);
+    if (target === null) continue;
+    startChange(context, state, now, 'drain', target.id, null);
+    active += 1;
+  }
+}
+
+/** Whether a partition may be handed over. */
+function isSteady(state: PartitionState, now: number): boolean {
+  return state.record?.established === true && state.change === null && now >= state.changeNotBefore;
 }

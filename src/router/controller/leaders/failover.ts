@@ -1,7 +1,7 @@
 /**
- * Failover of one partition: reserve, revoke, establish, propagate. What to do next follows from the confirmed record;
- * only the Seal answers and the clocks are remembered here, so a controller can stop and another take over at any point.
- * Owns also the end of planned changes (they are failovers that require the old leader's answer). Rebuilding is not here.
+ * What happens when a leader dies: reserve a new epoch, seal the replicas, chooseLeader the one with the highest log, confirm it.
+ * What to do next follows from the confirmed record; only the Seal answers and the clocks are remembered here, so a controller
+ * can stop and another take over at any point. A planned change ends here too: a failover that needs the old leader's answer.
  * INVARIANT: Seals are sent only for a reservation that the store has confirmed; a leader is recorded only after a quorum
  * of each set has sealed it, and it is the one with the highest last (epoch, index) of all the answers that count.
  * Of two voters of which one is lost, the other stands for that quorum (`two-voters.ts`).
@@ -12,27 +12,27 @@ import type { ReplicaReport, SealReply } from '../../../wire/protocol/index.ts';
 import {
   backoff,
   type Context,
+  confirmEstablished,
   countLeader,
   emit,
-  isDue,
-  noteSent,
-  type PartitionState,
-  writeRecord,
-} from '../state/context.ts';
-import {
-  confirmEstablished,
   establish,
   hasReplica,
+  hearPromise,
+  isAdmitted,
+  isDue,
   neverLed,
+  noteSent,
+  type PartitionState,
+  quorumSets,
   reserve,
-  sameLeader,
-  sameRecord,
   sameSet,
   sealedReplicas,
-  setsFor,
-} from '../state/record-rules.ts';
-import { isAdmitted } from '../state/runs.ts';
+  writeRecord,
+} from '../state/index.ts';
 import { hasLostOneOfTwo, leadsAlone } from './two-voters.ts';
+
+/** Answers to Seals, by replica id. */
+type Replies = ReadonlyMap<string, SealReply>;
 
 /** Reserves the next epoch, above the record's and every promise heard of. `voters` default to the present ones. */
 export function reserveEpoch(
@@ -45,11 +45,11 @@ export function reserveEpoch(
   const reservationId = context.random.id();
   const epoch = Math.max(record.epoch, state.promiseHeard) + 1;
   if (record.leader !== null && !record.established) state.failures += 1;
-  if (state.plan !== null) state.plan.reservationId = reservationId;
-  const next = reserve(record, { epoch, reservationId, ...(voters === undefined ? {} : { voters }) });
+  if (state.change !== null) state.change.reservationId = reservationId;
+  const next = reserve(record, { epoch, reservationId, voters });
   const fields = { partition: state.partition, epoch, reason, configuration: next.configuration };
-  emit(context, state.plan === null ? 'warn' : 'info', 'epoch_reserving', fields);
-  if (state.plan === null) state.unavailable = reason;
+  emit(context, state.change === null ? 'warn' : 'info', 'epoch_reserving', fields);
+  if (state.change === null) state.unavailable = reason;
   writeRecord(context, state, next);
 }
 
@@ -57,9 +57,10 @@ export function reserveEpoch(
 export function leaderProblem(context: Context, state: PartitionState, now: number): string {
   const record = state.record!;
   const leader = record.leader!;
-  const { verdict, detached, boot } = leaderNode(context, leader.node);
-  if (verdict !== '') return `leader's node ${leader.node} is dead: ${verdict}`;
-  if (detached) return '';
+  const { alive, reason } = context.nodes.verdict(leader.node);
+  if (!alive) return `leader's node ${leader.node} is dead: ${reason}`;
+  const { attached, boot } = context.nodes.get(leader.node) ?? {};
+  if (!attached) return '';
   if (boot !== leader.boot)
     return `leader's node ${leader.node} restarted (boot ${boot}, was ${leader.boot})`;
   const health = context.nodes.health(state.partition, { id: leader.replica, node: leader.node });
@@ -77,20 +78,14 @@ export function leaderProblem(context: Context, state: PartitionState, now: numb
   return now - state.recordSince < limit ? '' : `${leader.node} has committed nothing after ${limit} ms`;
 }
 
-function leaderNode(context: Context, id: string): { verdict: string; detached: boolean; boot: number } {
-  const node = context.nodes.get(id);
-  const { alive, reason } = context.nodes.verdict(id);
-  return { verdict: alive ? '' : reason, detached: node?.attached !== true, boot: node?.boot ?? 0 };
-}
-
 /** Fails an established or recorded leader over. A pair of sets that could not be established in time is reverted. */
 export function failOver(context: Context, state: PartitionState, now: number, reason: string): void {
   const record = state.record!;
   emit(context, 'warn', 'failover_started', { partition: state.partition, epoch: record.epoch, reason });
   context.quietSince = now;
-  // Nobody was asked to pause yet: nothing obliges the plan to go on.
-  if (state.plan !== null && state.plan.prepared === null && state.plan.reservationId === '')
-    state.plan = null;
+  // Nobody was asked to pause yet: nothing obliges the change to go on.
+  if (state.change !== null && state.change.prepared === undefined && state.change.reservationId === '')
+    state.change = null;
   const late = now - state.configurationSince >= context.options.reconfigureMs;
   const futile = hasLostOneOfTwo(context, state.partition, record.previousVoters);
   if (record.previousVoters.length > 0 && late && !futile) revert(context, state);
@@ -98,15 +93,10 @@ export function failOver(context: Context, state: PartitionState, now: number, r
 }
 
 function revert(context: Context, state: PartitionState): void {
-  const record = state.record!;
-  emit(context, 'warn', 'reconfiguration_reverted', {
-    partition: state.partition,
-    epoch: record.epoch,
-    configuration: record.configuration,
-    led: record.led,
-  });
-  if (state.plan === null) state.planFailures += 1;
-  reserveEpoch(context, state, 'reconfiguration not established in time', record.previousVoters);
+  const { partition, epoch, configuration, led, previousVoters } = state.record!;
+  emit(context, 'warn', 'reconfiguration_reverted', { partition, epoch, configuration, led });
+  if (state.change === null) state.changeFailures += 1;
+  reserveEpoch(context, state, 'reconfiguration not established in time', previousVoters);
 }
 
 /** Records that the leader has committed an entry of its epoch, once it says so. Returns whether it did. */
@@ -154,16 +144,12 @@ export function confirmHeld(context: Context, state: PartitionState): boolean {
   return held;
 }
 
-/** One step of an epoch that has no leader yet: seal, wait for quorums and grace, choose. */
+/** One step of an epoch that has no leader yet: seal, wait for quorums and grace, chooseLeader. */
 export function revoke(context: Context, state: PartitionState, now: number): void {
   const record = state.record!;
-  if (record.epoch === 0) {
-    reserveFirst(context, state, 'new partition');
-    return;
-  }
-  if (neverLed(record) && replaceLostUnled(context, record) !== null) {
-    reserveFirst(context, state, 'a voter was lost before the first leader');
-    return;
+  if (record.epoch === 0 || (neverLed(record) && replaceLostUnled(context, record) !== null)) {
+    const reason = record.epoch === 0 ? 'new partition' : 'a voter was lost before the first leader';
+    return reserveEpoch(context, state, reason, replaceLostUnled(context, record) ?? record.voters);
   }
   if (state.foundLeaderless) {
     // Joining is for duelling controllers. Found at the start, the reservation may be all that a restored store
@@ -182,12 +168,7 @@ export function revoke(context: Context, state: PartitionState, now: number): vo
   }
   state.quorumAt ??= now;
   if (awaitsOthers(context, state, now, replies) || awaitsOldLeader(context, state, now, replies)) return;
-  choose(context, state, replies);
-}
-
-function reserveFirst(context: Context, state: PartitionState, reason: string): void {
-  const replaced = replaceLostUnled(context, state.record!);
-  reserveEpoch(context, state, reason, replaced ?? state.record!.voters);
+  chooseLeader(context, state, replies);
 }
 
 /** While nothing was ever led, lost voters are simply made anew on the same nodes; null when none is lost. */
@@ -212,8 +193,8 @@ function sendSeals(context: Context, state: PartitionState, now: number): void {
     // A promise of an earlier process run holds, but its boot id could not lead: ask again.
     if (reply !== undefined && reply.boot === node.boot) continue;
     const sent = state.sealed.get(replica.id);
-    if (!isDue(sent, now, node.session)) continue;
-    state.sealed.set(replica.id, noteSent(context, sent, now, node.session));
+    if (!isDue(sent, now, node.stream)) continue;
+    state.sealed.set(replica.id, noteSent(context, sent, now, node.stream));
     const seal = {
       partition,
       replica: replica.id,
@@ -223,7 +204,7 @@ function sendSeals(context: Context, state: PartitionState, now: number): void {
       voters,
       previousVoters,
     };
-    context.seals.push({ node: replica.node, seal });
+    context.outbox.seals.push({ node: replica.node, seal });
   }
 }
 
@@ -242,17 +223,10 @@ function countedReplies(context: Context, state: PartitionState): Map<string, Se
 }
 
 /** Returns which quorum is missing, or the empty text. */
-function missingQuorum(
-  context: Context,
-  record: PartitionRecord,
-  replies: ReadonlyMap<string, SealReply>,
-): string {
-  for (const [name, set] of [
-    ['voters', record.voters],
-    ['previous voters', record.previousVoters],
-  ] as const) {
+function missingQuorum(context: Context, record: PartitionRecord, replies: Replies): string {
+  for (const [name, set] of quorumSets(record.voters, record.previousVoters)) {
     const have = set.filter((replica) => replies.has(replica.id)).length;
-    if (set.length === 0 || have >= quorumSize(set.length)) continue;
+    if (have >= quorumSize(set.length)) continue;
     // Voters that were never led are given up instead: with a leader they would have to be kept.
     const mustBeKept = record.led || name !== 'voters';
     if (have === 1 && mustBeKept && hasLostOneOfTwo(context, record.partition, set)) continue;
@@ -263,12 +237,7 @@ function missingQuorum(
 }
 
 /** Whether new voters that never led are to be given up because they do not answer in time. */
-function giveUpVoters(
-  context: Context,
-  state: PartitionState,
-  now: number,
-  replies: ReadonlyMap<string, SealReply>,
-): boolean {
+function giveUpVoters(context: Context, state: PartitionState, now: number, replies: Replies): boolean {
   const { led, previousVoters, voters } = state.record!;
   if (led || previousVoters.length === 0) return false;
   if (now - state.configurationSince < context.options.reconfigureMs) return false;
@@ -276,12 +245,7 @@ function giveUpVoters(
 }
 
 /** The grace of G3: replicas that may still answer are waited for, briefly. */
-function awaitsOthers(
-  context: Context,
-  state: PartitionState,
-  now: number,
-  replies: ReadonlyMap<string, SealReply>,
-): boolean {
+function awaitsOthers(context: Context, state: PartitionState, now: number, replies: Replies): boolean {
   if (now - state.quorumAt! >= context.options.sealGraceMs) return false;
   return sealedReplicas(state.record!).some(
     (replica) =>
@@ -292,36 +256,31 @@ function awaitsOthers(
 }
 
 /** A planned change needs the old leader's answer; without it, it goes on as an unplanned failover that says so. */
-function awaitsOldLeader(
-  context: Context,
-  state: PartitionState,
-  now: number,
-  replies: ReadonlyMap<string, SealReply>,
-): boolean {
-  const plan = state.plan;
-  if (plan === null || plan.unplanned || replies.has(plan.leader.replica)) return false;
-  const since = plan.reservedAt ?? now;
+function awaitsOldLeader(context: Context, state: PartitionState, now: number, replies: Replies): boolean {
+  const change = state.change;
+  if (change === null || change.unplanned || replies.has(change.leader.replica)) return false;
+  const since = change.reservedAt ?? now;
   const patient = now - since < context.options.requiredSealMs;
-  if (patient && context.nodes.isAlive(plan.leader.node)) return true;
-  plan.unplanned = true;
+  if (patient && context.nodes.isAlive(change.leader.node)) return true;
+  change.unplanned = true;
   emit(context, 'error', 'planned_change_became_unplanned', {
     partition: state.partition,
     epoch: state.record!.epoch,
-    node: plan.leader.node,
-    reason: plan.reason,
+    node: change.leader.node,
+    reason: change.reason,
   });
   return false;
 }
 
-/** The highest last (epoch, index) wins; ties go to whoever suits balance. */
-function choose(context: Context, state: PartitionState, replies: ReadonlyMap<string, SealReply>): void {
+/** The highest last (epoch, index) wins; ties go to whoever winsTie balance. */
+function chooseLeader(context: Context, state: PartitionState, replies: Replies): void {
   const record = state.record!;
   let best: { replica: Replica; reply: SealReply } | null = null;
   for (const replica of sealedReplicas(record)) {
     const reply = replies.get(replica.id);
     if (reply === undefined) continue;
     const order = best === null ? 1 : compareLogs(reply, best.reply);
-    if (order > 0 || (order === 0 && suits(context, state, replica, best!.replica)))
+    if (order > 0 || (order === 0 && winsTie(context, state, replica, best!.replica)))
       best = { replica, reply };
   }
   const { replica, reply } = best!;
@@ -339,11 +298,8 @@ function choose(context: Context, state: PartitionState, replies: ReadonlyMap<st
     answers: replies.size,
   });
   countLeader(context, state, replica.node);
-  writeRecord(
-    context,
-    state,
-    establish(record, { replica: replica.id, node: replica.node, boot: reply.boot }),
-  );
+  const leader = { replica: replica.id, node: replica.node, boot: reply.boot };
+  writeRecord(context, state, establish(record, leader));
 }
 
 function compareLogs(a: SealReply, b: SealReply): number {
@@ -351,7 +307,7 @@ function compareLogs(a: SealReply, b: SealReply): number {
 }
 
 /** Whether `a` is the better leader than `b` when their logs are level. */
-function suits(context: Context, state: PartitionState, a: Replica, b: Replica): boolean {
+function winsTie(context: Context, state: PartitionState, a: Replica, b: Replica): boolean {
   const better = rank(context, state, a);
   const present = rank(context, state, b);
   for (const [index, value] of better.entries()) {
@@ -369,14 +325,14 @@ function rank(context: Context, state: PartitionState, replica: Replica): number
     no(hasReplica(record.voters, replica.id)),
     no(context.nodes.live(replica.node) !== null),
     no(!context.nodes.isDraining(replica.node)),
-    no(state.plan?.preferred === replica.id),
+    no(state.change?.preferred === replica.id),
     no(state.lastLeader?.replica === replica.id),
     no(first && record.voters[0]!.id === replica.id),
     context.leaderCounts.get(replica.node) ?? 0,
   ];
 }
 
-/** Takes an answer to a Seal. A refusal is remembered; `controller.ts` then asks the store what is true. */
+/** Takes an answer to a Seal. A refusal is remembered; `partition-steps.ts` then asks the store what is true. */
 export function takeSealReply(context: Context, state: PartitionState, node: string, reply: SealReply): void {
   const record = state.record;
   if (!reply.accepted) hearPromise(state, reply.promiseEpoch);
@@ -390,40 +346,6 @@ export function takeSealReply(context: Context, state: PartitionState, node: str
   }
   state.verifiedRevision = 0;
   state.refused = `${reply.epoch}/${reply.reservationId}`;
-  emit(context, 'warn', 'seal_refused', {
-    partition: state.partition,
-    node,
-    epoch: reply.epoch,
-    promiseEpoch: reply.promiseEpoch,
-  });
-}
-
-/** Remembers a promise. A higher one than before makes an earlier check of the store worthless. */
-export function hearPromise(state: PartitionState, epoch: number): void {
-  if (epoch <= state.promiseHeard) return;
-  state.promiseHeard = epoch;
-  if (state.record === null || epoch > state.record.epoch) state.verifiedRevision = 0;
-}
-
-/** Returns whether `other`, a record that some store once held, says more than `record`. */
-export function contradicts(other: PartitionRecord, record: PartitionRecord): boolean {
-  if (other.epoch !== record.epoch) return other.epoch > record.epoch;
-  if (other.reservationId !== record.reservationId) return true;
-  if (other.leader !== null && !sameLeader(other.leader, record.leader)) return true;
-  // Whoever knows it takes nothing of the same epoch that is not newer: learners that it never hears of would be waited for.
-  if (other.revision !== record.revision) return other.revision > record.revision;
-  return !sameRecord(other, record);
-}
-
-/** Returns whether something heard contradicts the record: our copy is old, or the store has forgotten. */
-export function isContradicted(state: PartitionState): boolean {
-  const record = state.record!;
-  if (state.promiseHeard > record.epoch) return true;
-  if (record.leader === null && state.refused === `${record.epoch}/${record.reservationId}`) return true;
-  return state.hearsay.some((other) => contradicts(other, record));
-}
-
-/** Returns whether `voters` could be the next voters; for planners, before they promise anything. */
-export function mayReconfigure(record: PartitionRecord, voters: readonly Replica[]): boolean {
-  return typeof setsFor(record, voters) !== 'string';
+  const { epoch, promiseEpoch } = reply;
+  emit(context, 'warn', 'seal_refused', { partition: state.partition, node, epoch, promiseEpoch });
 }

@@ -4,8 +4,9 @@ import { RingkeepError } from '../../../common/errors.ts';
 import type { MovesReply } from '../../../wire/protocol/admin-messages.ts';
 import type { MovesCall } from '../../../wire/protocol/contract.ts';
 import type { Controller } from '../controller.ts';
-import type { ControllerOptions } from '../state/store-entries.ts';
-import { Copies, type CopySizes, Meter, MoveOrders } from './move-orders.ts';
+import type { ControllerOptions } from '../state/options.ts';
+import type { Order } from './move-orders.ts';
+import { Meter, type TransferSizes, Transfers } from './move-status.ts';
 
 const LIMIT_MS = 60_000;
 const NONE = {
@@ -14,7 +15,7 @@ const NONE = {
 };
 
 /** Sizes as a test sets them. */
-class Sizes implements CopySizes {
+class Sizes implements TransferSizes {
   bytes = 0;
   readonly copied = new Map<string, number>();
 
@@ -31,28 +32,32 @@ class Lab {
   readonly cluster: ScriptedCluster;
   readonly controller: Controller;
   readonly sizes = new Sizes();
-  readonly orders: MoveOrders;
+  readonly #waiting = new Map<Order<MovesReply>, () => void>();
 
   constructor(nodes: readonly string[], options: Partial<ControllerOptions> = {}) {
     this.cluster = new ScriptedCluster(nodes, 12);
     this.controller = this.cluster.start(options).controller;
     this.cluster.until('first leaders', () => this.cluster.settled());
-    this.orders = new MoveOrders(this.controller, {
-      bytesOf: () => this.sizes.bytesOf(),
-      copiedOf: (partition, node) => this.sizes.copiedOf(partition, node),
-    });
   }
 
   /** Lets time pass, as the shell does. */
   run(ms: number): void {
     for (const end = this.cluster.now + ms; this.cluster.now < end; ) {
       this.cluster.run(20);
-      this.orders.look(this.cluster.now);
+      this.controller.moves.measure(this.cluster.now, this.sizes);
+      for (const [order, answer] of this.#waiting) if (order.isStored?.()) answer();
     }
   }
 
+  async #answer(call: MovesCall): Promise<MovesReply> {
+    const order = this.controller.moves.take(this.cluster.now, { ...NONE, ...call }, this.sizes);
+    if (order.isStored) await new Promise<void>((resolve) => this.#waiting.set(order, resolve));
+    this.#waiting.delete(order);
+    return order.reply();
+  }
+
   async ask(call: MovesCall): Promise<MovesReply> {
-    const reply = this.orders.answer({ ...NONE, ...call }, this.cluster.now, () => {});
+    const reply = this.#answer(call);
     reply.catch(() => {});
     this.run(200);
     return reply;
@@ -207,7 +212,7 @@ describe('what is told of copies', () => {
   });
 
   it('is of one plan', () => {
-    const copies = new Copies();
+    const copies = new Transfers();
     const move = { partition: 3, from: 'n1', to: 'n4' };
     copies.look('p1', [move, { partition: 4, from: 'n1', to: null }], () => 70);
     copies.look('p1', [move], () => 0);

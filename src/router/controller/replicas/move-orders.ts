@@ -1,83 +1,226 @@
 /**
- * What operators ask for of moves, over the wire: orders to the controller, answered with how the moves stand once what was asked for
- * is stored. It decides nothing; the controller does.
+ * What operators order of moves: to run or abort a plan, other settings, a node that leaves or is forgotten. Checks each order,
+ * keeps it pending until the topology store has it, and answers with how the moves stand then.
+ * INVARIANT: a node that a record names, as voter, previous voter or learner, or that is attached, is not forgotten.
  */
 import { RingkeepError } from '../../../common/errors.ts';
-import type { MoveSettings } from '../../../common/topology.ts';
+import {
+  LOST_AFTER_S_MAX,
+  LOST_AFTER_S_MIN,
+  MOVE_BYTES_MAX,
+  MOVE_BYTES_MIN,
+  MOVES_PER_NODE_MAX,
+  REPLICATION_FACTOR_MAX,
+} from '../../../common/limits.ts';
+import type { Membership, MoveSettings } from '../../../common/topology.ts';
 import type { Move, MoveChange, MovesReply, MovesRequest } from '../../../wire/protocol/index.ts';
-import type { MoveConfiguration } from '../cluster-settings.ts';
-import type { Controller } from '../controller.ts';
-import type { MoveStatus } from './move-plan.ts';
-import type { VoterMove } from './placement-rule.ts';
+import { type Context, emit, isGone, isMember, type MoveConfiguration, writeNodes } from '../state/index.ts';
+import { explainReplicas } from './explain.ts';
+import { previewMoves } from './move-plan.ts';
+import {
+  Meter,
+  type MoveStatus,
+  overfullNow,
+  type PlanStatus,
+  planStatus,
+  type TransferSizes,
+  Transfers,
+} from './move-status.ts';
+import type { PlacementPlan } from './placement-rule.ts';
 
-/**
- * How large a replica is, in tables on disk, and how many bytes of its rows a node has copied so far, 0 again once the copy is
- * installed; 0: not known.
- */
-export interface CopySizes {
-  bytesOf(partition: number): number;
-  copiedOf(partition: number, node: string): number;
+/** An order that was taken. */
+export interface Order<Reply> {
+  /** Absent: it only asks, and is answered at once. */
+  isStored?(): boolean;
+  /** @throws RingkeepError if it has come to nothing */
+  reply(): Reply;
 }
 
-/** What has been copied for the moves of one plan: of each the most that was ever told, since after it a learner only catches up. */
-export class Copies {
-  #plan = '';
-  #most = new Map<string, number>();
+/** Part of one controller run. Only once the cluster is formed; what cannot be done throws RingkeepError INVALID_ARGUMENT. */
+export class MoveOrders {
+  readonly #context: Context;
+  readonly #meter = new Meter();
+  readonly #transfers = new Transfers();
 
-  /** Takes what is told now of the moves of a plan; forgets those of others. */
-  look(plan: string, moves: readonly VoterMove[], copiedOf: CopySizes['copiedOf']): void {
-    const before = plan === this.#plan ? this.#most : new Map<string, number>();
-    this.#plan = plan;
-    this.#most = new Map();
-    for (const move of moves) {
-      if (move.to === null) continue;
-      const key = keyOf(move);
-      this.#most.set(key, Math.max(before.get(key) ?? 0, copiedOf(move.partition, move.to)));
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  /** Takes an order as it comes over the wire. */
+  take(now: number, request: MovesRequest, sizes: TransferSizes): Order<MovesReply> {
+    const { order, node, partition } = request;
+    const reply = (): MovesReply => this.#reply(now, sizes);
+    const isStored = (): boolean => this.configured;
+    switch (order) {
+      case 'MOVES_TELL':
+        return { reply };
+      case 'MOVES_PREVIEW':
+        return { reply: () => this.#previewReply(now, sizes) };
+      case 'MOVES_EXPLAIN': {
+        const { size } = this.#context.partitions;
+        if (partition >= size) refuse(`partitions are numbered from 0 to ${size - 1}`);
+        return { reply: () => ({ ...reply(), choices: explainReplicas(this.#context, now, partition) }) };
+      }
+      case 'MOVES_RUN':
+      case 'MOVES_ABORT':
+        return this.#runOrAbort(order === 'MOVES_RUN', reply);
+      case 'MOVES_CONFIGURE':
+        this.configure(changeOf(request));
+        return { isStored, reply };
+      case 'MOVES_MEMBERSHIP':
+        this.setMembership(now, node, request.membership);
+        return { isStored, reply };
+      case 'MOVES_FORGET': {
+        this.#forget(now, node);
+        const isBack = (): boolean => !isGone(this.#context.store.node(node));
+        return { isStored, reply: () => (isBack() ? refuse(`${node} has come back meanwhile`) : reply()) };
+      }
+      default:
+        return refuse('unknown order');
     }
   }
 
-  /** Bytes of rows. */
-  of(move: VoterMove): number {
-    return this.#most.get(keyOf(move)) ?? 0;
+  /** Asks for a plan to be made and begun now, also after one was aborted; `status` tells what comes of it. */
+  run(): void {
+    this.#context.pending.plan = true;
   }
 
-  /** Bytes of rows, of all moves: it only grows while the plan is the same. */
-  get total(): number {
-    return [...this.#most.values()].reduce((sum, bytes) => sum + bytes, 0);
+  /** Asks for the plan that runs to be ended: what has been begun is taken back, or ended where it cannot be. */
+  abort(): void {
+    this.#context.pending.abort = true;
+  }
+
+  /** Tells of the plan that is begun or ended only: of an earlier one nobody has asked. */
+  #runOrAbort(isRun: boolean, reply: () => MovesReply): Order<MovesReply> {
+    const { store, pending } = this.#context;
+    const before = store.movePlan();
+    if (isRun) this.run();
+    else this.abort();
+    const isOpen = before?.state === 'running' || (!isRun && before?.state === 'aborting');
+    const isMeant = (): boolean => isOpen || (isRun && store.movePlan()?.id !== before?.id);
+    return {
+      isStored: () => !pending.plan && !pending.abort && !store.busy('cluster'),
+      reply: () => (isMeant() ? reply() : { ...reply(), state: 'none', reason: '', moves: [], plan: '' }),
+    };
+  }
+
+  /** Asks for other settings, or another replication factor. */
+  configure(change: MoveConfiguration): void {
+    const { store, pending } = this.#context;
+    const { bytesPerSecond, perNode, lostAfterSeconds, replicationFactor } = change;
+    checkRange('bytes per second', bytesPerSecond, MOVE_BYTES_MIN, MOVE_BYTES_MAX);
+    checkRange('moves per node', perNode, 1, MOVES_PER_NODE_MAX);
+    if (lostAfterSeconds !== 0)
+      checkRange('lost after, in seconds,', lostAfterSeconds, LOST_AFTER_S_MIN, LOST_AFTER_S_MAX);
+    checkRange('a replication factor', replicationFactor, 1, REPLICATION_FACTOR_MAX);
+    const members = store.nodes().filter(isMember).length;
+    if (replicationFactor !== undefined && replicationFactor > members)
+      refuse(`a replication factor of ${replicationFactor} needs as many nodes, there are ${members}`);
+    pending.configuration = { ...pending.configuration, ...change };
+    stepConfiguration(this.#context);
+  }
+
+  /** Asks for a node to give its replicas away, or to be a member again. */
+  setMembership(now: number, id: string, membership: Membership): void {
+    const record = this.#context.store.node(id);
+    if (membership === 'NODE_GONE' && !isGone(record)) refuse('nodes are forgotten otherwise');
+    if (record === null || isGone(record)) refuse(`there is no node ${id}`);
+    this.#context.pending.membership.set(id, membership);
+    writeNodes(this.#context, now);
+  }
+
+  /** @throws RingkeepError NOT_READY while a partition's record is not known */
+  #forget(now: number, id: string): void {
+    const { store, nodes, partitions, pending } = this.#context;
+    const record = store.node(id);
+    if (record === null || isGone(record)) refuse(`there is no node ${id}`);
+    if (nodes.get(id)?.attached === true) refuse(`${id} runs: stop it first`);
+    let named = 0;
+    for (const state of partitions.values()) {
+      if (state.record === null || state.rebuilding)
+        throw new RingkeepError('NOT_READY', 'not all records of partitions are known yet');
+      const { voters, previousVoters, learners } = state.record;
+      if ([...voters, ...previousVoters, ...learners].some(({ node }) => node === id)) named += 1;
+    }
+    const replicas = named === 1 ? 'a replica' : `replicas of ${named} partitions`;
+    if (named > 0)
+      refuse(`${id} still has ${replicas}: let it give them away first, by ringkeep drain ${id}`);
+    pending.membership.set(id, 'NODE_GONE');
+    writeNodes(this.#context, now);
+  }
+
+  /** Whether all that was asked for of nodes and settings is stored. */
+  get configured(): boolean {
+    const { membership, configuration } = this.#context.pending;
+    return membership.size === 0 && Object.keys(configuration).length === 0;
+  }
+
+  /** Returns how the moves stand. */
+  status(now: number): PlanStatus {
+    return planStatus(this.#context, now);
+  }
+
+  /** Returns what would be moved if that began now. */
+  preview(now: number): PlacementPlan {
+    return previewMoves(this.#context, now);
+  }
+
+  /** Samples how far the transfers are. To be called at least once a second. */
+  measure(now: number, sizes: TransferSizes): void {
+    const plan = this.#context.store.movePlan()?.id ?? '';
+    this.#meter.look(now, plan, () => {
+      this.#transfers.look(plan, this.status(now).moves, (partition, node) =>
+        sizes.copiedOf(partition, node),
+      );
+      return this.#transfers.total;
+    });
+  }
+
+  #previewReply(now: number, sizes: TransferSizes): MovesReply {
+    const { moves: planned, stuck } = this.preview(now);
+    const moves = planned.map((move) => this.#shown({ ...move, state: 'waiting', reason: '' }, sizes));
+    const overfull = overfullNow(this.#context, now, planned);
+    return { ...this.#reply(now, sizes), state: 'preview', reason: '', moves, stuck, plan: '', overfull };
+  }
+
+  #reply(now: number, sizes: TransferSizes): MovesReply {
+    const { store } = this.#context;
+    const status = this.status(now);
+    return {
+      ...status,
+      moves: status.moves.map((move) => this.#shown(move, sizes)),
+      settings: store.moveSettings(),
+      replicationFactor: store.cluster()!.replicationFactor,
+      choices: [],
+      bytesPerSecond: Math.round(this.#meter.rate),
+      plan: store.movePlan()?.id ?? '',
+      overfull: overfullNow(this.#context, now, []),
+    };
+  }
+
+  #shown({ partition, from, to, state, reason }: MoveStatus, sizes: TransferSizes): Move {
+    const sender = this.#context.partitions.get(partition)?.record?.leader?.node ?? '';
+    const bytes = to === null || sender === '' ? 0 : sizes.bytesOf(partition, sender);
+    // Rows are larger than the tables that they come from, which are compressed.
+    const copied = state === 'done' ? bytes : Math.min(bytes, this.#transfers.of({ partition, from, to }));
+    return { partition, from: from ?? '', to: to ?? '', state, reason, bytes, copied, sender };
   }
 }
 
-function keyOf({ partition, to }: VoterMove): string {
-  return `${partition} ${to}`;
-}
-
-/** The rate is that of about so long. */
-const METER_MS = 10_000;
-const METER_STEP_MS = 1_000;
-
-/** How fast a number grows, over the last seconds. */
-export class Meter {
-  #samples: { readonly at: number; readonly value: number }[] = [];
-  #plan = '';
-
-  /** Takes a sample of a plan, unless the last one is from just now. `read` is called then only. */
-  look(now: number, plan: string, read: () => number): void {
-    const last = this.#samples.at(-1);
-    if (last !== undefined && now - last.at < METER_STEP_MS) return;
-    const value = read();
-    // What belongs to another plan, or moves that are not part of it any more, is nothing that was copied or lost just now.
-    if (plan !== this.#plan || (last !== undefined && value < last.value)) this.#samples = [];
-    this.#plan = plan;
-    this.#samples.push({ at: now, value });
-    while (now - this.#samples[0]!.at > METER_MS) this.#samples.shift();
+/** Writes what is ordered of the cluster's configuration, if its record is free. */
+export function stepConfiguration(context: Context): void {
+  const { store, pending } = context;
+  const cluster = store.cluster();
+  if (Object.keys(pending.configuration).length === 0 || cluster === null || store.busy('cluster')) return;
+  const { replicationFactor = cluster.replicationFactor, ...settings } = pending.configuration;
+  const moves = { ...store.moveSettings(), ...settings };
+  const next = { ...cluster, replicationFactor, moves };
+  if (JSON.stringify(next) === JSON.stringify({ ...cluster, moves: store.moveSettings() })) {
+    pending.configuration = {};
+    return;
   }
-
-  /** Per second; 0: it does not grow, or is not known yet. */
-  get rate(): number {
-    const [first, last] = [this.#samples[0], this.#samples.at(-1)];
-    if (first === undefined || last === undefined || last.at === first.at) return 0;
-    return ((last.value - first.value) * 1_000) / (last.at - first.at);
-  }
+  emit(context, 'info', 'move_settings_set', { replicationFactor, ...moves });
+  store.writeCluster(next);
 }
 
 /** Only what is named: the rest stays, whoever else changes it at the same time. */
@@ -91,145 +234,11 @@ function changeOf({ settings, replicationFactor }: MovesRequest): MoveConfigurat
   return replicationFactor === 0 ? change : { ...change, replicationFactor };
 }
 
-/** An order that waits until it is stored. */
-interface Waiter {
-  isStored(): boolean;
-  resolve(): void;
-  reject(error: RingkeepError): void;
+function checkRange(what: string, value: number | undefined, least: number, most: number): void {
+  if (value === undefined || (Number.isSafeInteger(value) && value >= least && value <= most)) return;
+  refuse(`${what} is a whole number from ${least} to ${most}`);
 }
 
-/** Asks one controller. */
-export class MoveOrders {
-  readonly #controller: Controller;
-  readonly #sizes: CopySizes;
-  #waiters: Waiter[] = [];
-  readonly #meter = new Meter();
-  readonly #copies = new Copies();
-
-  constructor(controller: Controller, sizes: CopySizes) {
-    this.#controller = controller;
-    this.#sizes = sizes;
-  }
-
-  /**
-   * Does what is asked for; resolves with how the moves stand once it is stored. `asked` is called when the controller has
-   * something to do. Rejects with RingkeepError INVALID_ARGUMENT, NOT_READY, SHUTTING_DOWN.
-   */
-  async answer(request: MovesRequest, now: number, asked: () => void): Promise<MovesReply> {
-    const controller = this.#controller;
-    if (!controller.formed) throw new RingkeepError('NOT_READY', 'the cluster is not formed yet');
-    switch (request.order) {
-      case 'MOVES_TELL':
-        break;
-      case 'MOVES_PREVIEW':
-        return this.#preview(now);
-      case 'MOVES_EXPLAIN':
-        return { ...this.#reply(now), choices: this.#explain(now, request.partition) };
-      case 'MOVES_RUN':
-      case 'MOVES_ABORT':
-        return this.#ordered(request.order, now, asked);
-      case 'MOVES_CONFIGURE':
-        controller.moves.configure(changeOf(request));
-        await this.#stored(asked, () => controller.moves.configured);
-        break;
-      case 'MOVES_MEMBERSHIP':
-        controller.moves.setMembership(now, request.node, request.membership);
-        await this.#stored(asked, () => controller.moves.configured);
-        break;
-      case 'MOVES_FORGET':
-        controller.moves.forget(now, request.node);
-        await this.#stored(asked, () => controller.moves.configured);
-        if (!controller.moves.isGone(request.node))
-          throw new RingkeepError('INVALID_ARGUMENT', `${request.node} has come back meanwhile`);
-        break;
-      default:
-        throw new RingkeepError('INVALID_ARGUMENT', 'unknown order');
-    }
-    return this.#reply(now);
-  }
-
-  /** Begins a plan, or ends one. Tells of that plan only: of an earlier one nobody has asked. */
-  async #ordered(order: 'MOVES_RUN' | 'MOVES_ABORT', now: number, asked: () => void): Promise<MovesReply> {
-    const { moves } = this.#controller;
-    const before = moves.plan;
-    const isRun = order === 'MOVES_RUN';
-    if (isRun) moves.run();
-    else moves.abort();
-    await this.#stored(asked, () => !moves.pending);
-    const reply = this.#reply(now);
-    const isOpen = before.state === 'running' || (!isRun && before.state === 'aborting');
-    if (isOpen || (isRun && moves.plan.id !== before.id)) return reply;
-    return { ...reply, state: 'none', reason: '', moves: [], plan: '' };
-  }
-
-  #stored(asked: () => void, isStored: () => boolean): Promise<void> {
-    asked();
-    return new Promise((resolve, reject) => this.#waiters.push({ isStored, resolve, reject }));
-  }
-
-  /** The controller has gone on. */
-  look(now: number): void {
-    if (this.#controller.formed)
-      this.#meter.look(now, this.#controller.moves.plan.id, () => this.#copied(now));
-    if (this.#waiters.length === 0) return;
-    const open = this.#waiters.filter((waiter) => !waiter.isStored());
-    const done = this.#waiters.filter((waiter) => !open.includes(waiter));
-    this.#waiters = open;
-    for (const { resolve } of done) resolve();
-  }
-
-  /** Nothing more will be stored. */
-  stop(error: RingkeepError): void {
-    for (const { reject } of this.#waiters.splice(0)) reject(error);
-  }
-
-  #explain(now: number, partition: number): MovesReply['choices'] {
-    const { partitions } = this.#controller.topology();
-    if (partition >= partitions)
-      throw new RingkeepError('INVALID_ARGUMENT', `partitions are numbered from 0 to ${partitions - 1}`);
-    return this.#controller.moves.explain(now, partition);
-  }
-
-  #copied(now: number): number {
-    const { moves } = this.#controller;
-    this.#copies.look(moves.plan.id, moves.status(now).moves, this.#sizes.copiedOf);
-    return this.#copies.total;
-  }
-
-  #preview(now: number): MovesReply {
-    const plan = this.#controller.moves.preview(now);
-    if (plan === null) throw new RingkeepError('NOT_READY', 'not all records of partitions are known yet');
-    const moves = plan.moves.map((move) => this.#shown({ ...move, state: 'waiting', reason: '' }));
-    const overfull = this.#controller.moves.overfull(now, plan.moves);
-    return {
-      ...this.#reply(now),
-      state: 'preview',
-      reason: '',
-      moves,
-      stuck: plan.stuck,
-      plan: '',
-      overfull,
-    };
-  }
-
-  #reply(now: number): MovesReply {
-    const { state, reason, moves, stuck } = this.#controller.moves.status(now);
-    const { settings, replicationFactor } = this.#controller.moves.configuration;
-    const shown = moves.map((move) => this.#shown(move));
-    const bytesPerSecond = Math.round(this.#meter.rate);
-    const plan = this.#controller.moves.plan.id;
-    const overfull = this.#controller.moves.overfull(now, []);
-    return {
-      ...{ state, reason, moves: shown, stuck, settings, replicationFactor, choices: [], bytesPerSecond },
-      ...{ plan, overfull },
-    };
-  }
-
-  #shown({ partition, from, to, state, reason }: MoveStatus): Move {
-    const bytes = to === null ? 0 : this.#sizes.bytesOf(partition);
-    // Rows are larger than the tables that they come from, which are compressed.
-    const copied = state === 'done' ? bytes : Math.min(bytes, this.#copies.of({ partition, from, to }));
-    const sender = this.#controller.moves.leaderOf(partition) ?? '';
-    return { partition, from: from ?? '', to: to ?? '', state, reason, bytes, copied, sender };
-  }
+function refuse(text: string): never {
+  throw new RingkeepError('INVALID_ARGUMENT', text);
 }

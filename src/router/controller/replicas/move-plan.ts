@@ -1,46 +1,20 @@
 /**
- * Moves of replicas between nodes: what is to be done is planned by `placement.ts`, kept in the topology store as one plan, and carried
- * out here partition by partition, as reconfigurations (`planner.ts`). How far a plan is, is read off the partitions' records:
- * a controller that takes over goes on where the last one stopped.
+ * When replicas move: finds the nodes that are to have them, asks `placement-rule.ts` for the moves, and keeps those in the
+ * topology store as one plan, which `move-steps.ts` carries out. How far a plan is, is read off the partitions' records: a
+ * controller that takes over goes on where the last one stopped.
  * INVARIANT: a plan that runs fits its goal: when nodes come, leave or are lost, it is made anew, and keeps what is under way.
- * INVARIANT: a move that does not go on has a reason that is told (`waiting`), and holds none of the others up.
  */
 import type { NodeRecord, PartitionRecord } from '../../../common/topology.ts';
-import {
-  composeMoves,
-  explainPartition,
-  type NodeChoice,
-  type PlacementPlan,
-  planMoves,
-  type VoterMove,
-} from './placement-rule.ts';
-import { byPartition, carryOut, isDone, isOvertaken, isUnderWay, openMoves, windUp } from './move-steps.ts';
-import { isMember, membersOf, moveSettingsOf } from '../cluster-settings.ts';
-import { type Context, emit } from '../state/context.ts';
-import { isMovePossible } from '../leaders/planned-change.ts';
-import type { Goal, RebalanceRecord } from '../state/store-entries.ts';
-
-/** How one move of the plan stands. */
-export interface MoveStatus extends VoterMove {
-  readonly state: 'done' | 'active' | 'waiting';
-  /** What it waits for. */
-  readonly reason: string;
-}
-
-/** How the moves stand, for operators. */
-export interface RebalanceStatus {
-  readonly state: RebalanceRecord['state'] | 'none';
-  readonly reason: string;
-  readonly moves: readonly MoveStatus[];
-  /** Voters that should not stay where they are and have nowhere to go. */
-  readonly stuck: PlacementPlan['stuck'];
-}
+import { type Context, emit, type Goal, isMember, type MovePlan, type VoterMove } from '../state/index.ts';
+import { byPartition, isOutdated, isUnderWay, openMoves, stepAbort, stepMoves } from './move-steps.ts';
+import { composeMoves, type PlacementPlan, planMoves } from './placement-rule.ts';
+import { isMovePossible } from './reconfiguration.ts';
 
 // ---------------------------------------------------------------- what is wanted
 
 /** Whether a node was not heard of for longer than others wait for it. */
 export function isLost(context: Context, now: number, id: string): boolean {
-  const { lostAfterSeconds } = moveSettingsOf(context);
+  const { lostAfterSeconds } = context.store.moveSettings();
   return lostAfterSeconds > 0 && context.nodes.deadFor(now, id) >= lostAfterSeconds * 1_000;
 }
 
@@ -49,12 +23,13 @@ export function isLost(context: Context, now: number, id: string): boolean {
  * that takes over has not heard of anybody yet, and does not know how long a node has been away. What the last plan left out, as lost, stays
  * out until it is heard of again.
  */
-function goalOf(context: Context, now: number): Goal {
-  const before = new Set((context.store.rebalance()?.goal ?? goalBefore(context)).nodes.map(({ id }) => id));
+export function goalOf(context: Context, now: number): Goal {
+  const before = new Set((context.store.movePlan()?.goal ?? goalBefore(context)).nodes.map(({ id }) => id));
   const counts = ({ id }: NodeRecord): boolean =>
     context.nodes.live(id) !== null || (before.has(id) && !isLost(context, now, id));
-  const nodes = membersOf(context)
-    .filter(counts)
+  const nodes = context.store
+    .nodes()
+    .filter((node) => isMember(node) && counts(node))
     .map(({ id, zone }) => ({ id, zone }))
     .sort((a, b) => (a.id < b.id ? -1 : 1));
   return { replicationFactor: context.store.cluster()!.replicationFactor, nodes };
@@ -98,8 +73,13 @@ function unsurePartitions({ partitions }: Context): Set<number> {
   return unsure;
 }
 
-/** Voters by partition, as far as they are known. */
-function knownVoters({ partitions }: Context): string[][] {
+/** Returns a text that changes whenever planning for a goal may come to something else. */
+export function planningKey(context: Context, goal: Goal): string {
+  return `${context.moves.configurations} ${unsurePartitions(context).size} ${JSON.stringify(goal)}`;
+}
+
+/** Returns the voters by partition, as far as they are known, once `moves` are done. */
+export function knownVoters({ partitions }: Context, moves: readonly VoterMove[] = []): string[][] {
   const voters: string[][] = [];
   for (const { record, hearsay } of partitions.values()) {
     const heard = record === null ? hearsay : [record];
@@ -109,6 +89,11 @@ function knownVoters({ partitions }: Context): string[][] {
     );
     voters.push((newest?.voters ?? []).map(({ node }) => node));
   }
+  for (const { partition, from, to } of moves) {
+    const nodes = voters[partition]!;
+    if (from !== null) nodes.splice(nodes.indexOf(from), 1);
+    if (to !== null) nodes.push(to);
+  }
   return voters;
 }
 
@@ -116,14 +101,9 @@ function knownVoters({ partitions }: Context): string[][] {
  * Returns what would have to be done now for a goal. While some records are not known, only what the others need whatever those say:
  * nothing is levelled by half of the picture.
  */
-export function planFor(context: Context, goal: Goal, kept: readonly VoterMove[] = []): PlacementPlan {
+function planFor(context: Context, goal: Goal, kept: readonly VoterMove[] = []): PlacementPlan {
   if (goal.nodes.length === 0) return { moves: [], stuck: [] };
-  const current = knownVoters(context);
-  for (const { partition, from, to } of kept) {
-    const voters = current[partition]!;
-    if (from !== null) voters.splice(voters.indexOf(from), 1);
-    if (to !== null) voters.push(to);
-  }
+  const current = knownVoters(context, kept);
   const { moves, stuck } = planMoves(current, { ...goal, partitions: current.length });
   const unsure = unsurePartitions(context);
   if (unsure.size === 0) return { moves: composeMoves([...kept, ...moves]), stuck };
@@ -137,7 +117,7 @@ export function planFor(context: Context, goal: Goal, kept: readonly VoterMove[]
 }
 
 /** Of a plan, what is under way and leads to a goal. */
-function keptOf(context: Context, plan: RebalanceRecord, goal: Goal): VoterMove[] {
+function keptOf(context: Context, plan: MovePlan, goal: Goal): VoterMove[] {
   const ids = new Set(goal.nodes.map(({ id }) => id));
   return openMoves(context, plan).filter((move) => {
     const state = context.partitions.get(move.partition)!;
@@ -148,34 +128,34 @@ function keptOf(context: Context, plan: RebalanceRecord, goal: Goal): VoterMove[
   });
 }
 
-function writePlan(context: Context, value: RebalanceRecord): void {
+function writePlan(context: Context, value: MovePlan): void {
   const { store } = context;
   const { state, reason, moves } = value;
   emit(context, 'info', 'rebalance', { state, reason, moves: moves.length });
-  store.writeRebalance(value);
+  store.writeCluster({ ...store.cluster()!, rebalance: value });
 }
 
 /** Looks whether anything is to be moved, and makes a plan of it. */
-function plan(context: Context, now: number, last: RebalanceRecord | null): void {
-  const { wishes, rebalance: memory, options } = context;
+function plan(context: Context, now: number, last: MovePlan | null): void {
+  const { pending, moves: memory, options } = context;
   const goal = goalOf(context, now);
   const text = JSON.stringify(goal);
   if (text !== memory.goal) {
     memory.goal = text;
     memory.goalSince = now;
   }
-  const asked = wishes.plan;
+  const asked = pending.plan;
   if (!asked) {
-    if (!moveSettingsOf(context).automatic || now - memory.goalSince < options.settleMs) return;
+    if (!context.store.moveSettings().automatic || now - memory.goalSince < options.settleMs) return;
     // What was ended by hand begins again by hand, or when the nodes are others.
     if (last?.state === 'aborted' && sameGoal(last.goal, goal)) return;
-    const as = `${memory.configurations} ${unsurePartitions(context).size} ${memory.goal}`;
+    const as = planningKey(context, goal);
     if (as === memory.lookedAs || now - memory.lookedAt < options.planEveryMs) return;
     memory.lookedAs = as;
     memory.lookedAt = now;
   }
   const found = planFor(context, goal);
-  wishes.plan = false;
+  pending.plan = false;
   if (found.moves.length === 0) {
     memory.settled = goal;
     return;
@@ -186,11 +166,11 @@ function plan(context: Context, now: number, last: RebalanceRecord | null): void
 }
 
 /** The nodes are others than those that a plan was made for: it is made anew, around what is under way. */
-function replan(context: Context, now: number, last: RebalanceRecord, goal: Goal): void {
-  if (now - context.rebalance.lookedAt < context.options.planEveryMs) return;
-  context.rebalance.lookedAt = now;
+function replan(context: Context, now: number, last: MovePlan, goal: Goal): void {
+  if (now - context.moves.lookedAt < context.options.planEveryMs) return;
+  context.moves.lookedAt = now;
   // What was looked at before is another plan: the same nodes may come back, and need one again.
-  context.rebalance.lookedAs = '';
+  context.moves.lookedAs = '';
   const found = planFor(context, goal, keptOf(context, last, goal));
   const moves = found.moves.slice(0, context.options.planMovesMax);
   const state = moves.length === 0 ? 'done' : 'running';
@@ -201,100 +181,49 @@ function replan(context: Context, now: number, last: RebalanceRecord, goal: Goal
  * A stored plan is known, ours or another controller's: what is under way by it goes on, and is not taken for a learner that
  * nobody needs.
  */
-export function adoptPlan(context: Context): void {
-  const record = context.store.rebalance();
+export function adoptMovePlan(context: Context): void {
+  const record = context.store.movePlan();
   if (record === null) return;
   const open = byPartition(record.state === 'running' ? openMoves(context, record) : []);
   for (const state of context.partitions.values()) {
     const move = open.get(state.partition)?.find((one) => isUnderWay(state, one));
     if (move !== undefined) state.move = move;
-    else if (state.plan === null) state.move = null;
+    else if (state.change === null) state.move = null;
   }
 }
 
 // ---------------------------------------------------------------- what is due
 
 /** Everything about moves that may be due. */
-export function stepRebalance(context: Context, now: number): void {
-  const { store, wishes } = context;
+export function stepMovePlan(context: Context, now: number): void {
+  const { store, pending } = context;
   if (store.busy('cluster') || store.cluster() === null) return;
-  const last = store.rebalance();
+  const last = store.movePlan();
   if (last === null || last.state === 'done' || last.state === 'aborted') {
-    wishes.abort = false;
+    pending.abort = false;
     plan(context, now, last);
     return;
   }
   if (last.state === 'aborting') {
-    wishes.abort = false;
-    if (windUp(context, last, now)) writePlan(context, { ...last, state: 'aborted' });
+    pending.abort = false;
+    if (stepAbort(context, last, now)) writePlan(context, { ...last, state: 'aborted' });
     return;
   }
-  if (wishes.abort) {
-    writePlan(context, { ...last, state: 'aborting' });
-    return;
-  }
+  if (pending.abort) return writePlan(context, { ...last, state: 'aborting' });
   const goal = goalOf(context, now);
-  if (!sameGoal(goal, last.goal) || isOvertaken(context, last)) {
-    replan(context, now, last, goal);
-    return;
-  }
-  wishes.plan = false;
+  if (!sameGoal(goal, last.goal) || isOutdated(context, last)) return replan(context, now, last, goal);
+  pending.plan = false;
   if (openMoves(context, last).length === 0) {
     for (const state of context.partitions.values()) state.move = null;
     writePlan(context, { ...last, state: 'done' });
     return;
   }
-  carryOut(context, last, now);
+  stepMoves(context, last, now);
 }
 
 /** Returns what would be moved if that began now. */
 export function previewMoves(context: Context, now: number): PlacementPlan {
   const goal = goalOf(context, now);
-  const last = context.store.rebalance();
+  const last = context.store.movePlan();
   return planFor(context, goal, last?.state === 'running' ? keptOf(context, last, goal) : []);
-}
-
-/** Returns why the voters of a partition are where they are, as of now, as far as they are known. */
-export function explainVoters(context: Context, now: number, partition: number): NodeChoice[] {
-  const current = knownVoters(context);
-  const goal = goalOf(context, now);
-  if (goal.nodes.length === 0) return [];
-  const choices = explainPartition(partition, current, { ...goal, partitions: current.length });
-  const places = new Set(goal.nodes.map(({ id }) => id));
-  const others = context.store
-    .nodes()
-    .filter(({ id }) => !places.has(id) && !current[partition]!.includes(id));
-  const absent = others.map((node): NodeChoice => {
-    const reason = isMember(node) ? 'lost, and gets no replicas' : 'leaves, and gets no replicas';
-    return { node: node.id, votes: false, reason };
-  });
-  return [...choices, ...absent];
-}
-
-/** Voters that have nowhere to go, as of now: also where nothing is planned, since moves wait, or have to be asked for. */
-function stuckNow(context: Context, now: number): PlacementPlan['stuck'] {
-  const { rebalance: memory, store } = context;
-  if (store.cluster() === null) return [];
-  const as = `${memory.configurations} ${unsurePartitions(context).size} ${JSON.stringify(goalOf(context, now))}`;
-  if (as !== memory.stuckAs) {
-    memory.stuck = previewMoves(context, now).stuck;
-    memory.stuckAs = as;
-  }
-  return memory.stuck;
-}
-
-/** Returns how the moves stand. */
-export function rebalanceStatus(context: Context, now: number): RebalanceStatus {
-  const record = context.store.rebalance();
-  const { waiting } = context.rebalance;
-  const stuck = stuckNow(context, now);
-  if (record === null) return { state: 'none', reason: '', moves: [], stuck };
-  const moves = record.moves.map((move): MoveStatus => {
-    const held = context.partitions.get(move.partition)?.record;
-    if (record.state === 'done' || (held && isDone(held, move)))
-      return { ...move, state: 'done', reason: '' };
-    const reason = record.state === 'running' ? (waiting.get(move) ?? '') : 'the plan was aborted';
-    return { ...move, state: reason === '' ? 'active' : 'waiting', reason };
-  });
-  return { state: record.state, reason: record.reason, moves, stuck };
 }

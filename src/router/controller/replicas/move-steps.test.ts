@@ -56,7 +56,7 @@ describe('a plan', () => {
     'is gone on with though the nodes are others meanwhile; its target is not heard of yet: %s',
     (stalled) => {
       const one = lab();
-      // Copies to n4 do not come to their end before the controller does.
+      // Transfers to n4 do not come to their end before the controller does.
       one.cluster.linked = (_from, to) => to !== 'n4';
       const n4 = one.cluster.join('n4');
       const learning = (): number[] =>

@@ -5,15 +5,19 @@
  * INVARIANT: nothing is begun for a move while there is an obstacle, also when it was chosen before there was one.
  */
 import type { PartitionRecord } from '../../../common/topology.ts';
-import type { VoterMove } from './placement-rule.ts';
-import { moveSettingsOf } from '../cluster-settings.ts';
-import { backoff, type Context, emit, type PartitionState } from '../state/context.ts';
-import { illVoter, isMovePossible, lostVoter } from '../leaders/planned-change.ts';
-import type { RebalanceRecord } from '../state/store-entries.ts';
+import {
+  backoff,
+  type Context,
+  emit,
+  type MovePlan,
+  type PartitionState,
+  type VoterMove,
+} from '../state/index.ts';
+import { isMovePossible, lostVoter, unhealthyVoter } from './reconfiguration.ts';
 
 /** Of a move that has been begun there is a learner, or a change of voters is on its way. */
-export function isUnderWay({ record, plan, move }: PartitionState, { from, to }: VoterMove): boolean {
-  if (plan?.reason === 'move') return move?.from === from && move.to === to;
+export function isUnderWay({ record, change, move }: PartitionState, { from, to }: VoterMove): boolean {
+  if (change?.reason === 'move') return move?.from === from && move.to === to;
   return to !== null && record?.learners.some(({ node }) => node === to) === true;
 }
 
@@ -25,7 +29,7 @@ export function isDone({ voters, established }: PartitionRecord, { from, to }: V
 }
 
 /** Returns the moves of a plan that are not known to be done. */
-export function openMoves({ partitions }: Context, { moves }: RebalanceRecord): VoterMove[] {
+export function openMoves({ partitions }: Context, { moves }: MovePlan): VoterMove[] {
   return moves.filter((move) => {
     const record = partitions.get(move.partition)!.record;
     return record === null || !isDone(record, move);
@@ -44,9 +48,9 @@ export function byPartition(moves: readonly VoterMove[]): Map<number, VoterMove[
 }
 
 /** Whether voters are others than a plan goes by: of some partition no move is possible any more. */
-export function isOvertaken(context: Context, plan: RebalanceRecord): boolean {
+export function isOutdated(context: Context, plan: MovePlan): boolean {
   return [...byPartition(openMoves(context, plan))].some(([partition, moves]) => {
-    const { record, plan: change } = context.partitions.get(partition)!;
+    const { record, change } = context.partitions.get(partition)!;
     if (change !== null || record?.established !== true) return false;
     return !moves.some((move) => isMovePossible(record, move));
   });
@@ -62,35 +66,35 @@ function obstacleOf(context: Context, state: PartitionState, move: VoterMove, no
   const lost = lostVoter(context, state, move, now);
   if (lost !== null) return `the lost replica of ${lost.node} is replaced first`;
   if (move.to === null) {
-    const ill = illVoter(context, state, move.from);
+    const ill = unhealthyVoter(context, state, move.from);
     if (ill !== null) return `${ill.node} has to be well before a voter is given up`;
   } else {
     const target = context.nodes.live(move.to);
     if (target === null)
       return `${move.to} does not answer: ${context.nodes.verdict(move.to).reason || 'away'}`;
     if (isFull(context, move.to)) return `the disk of ${move.to} is full`;
-    const until = context.rebalance.full.get(move.to)?.until ?? now;
+    const until = context.moves.full.get(move.to)?.until ?? now;
     if (now < until)
       return `the disk of ${move.to} was full, it is tried again in ${Math.ceil((until - now) / 1_000)} s`;
     if (context.nodes.isDraining(move.to)) return `${move.to} is being stopped`;
   }
-  if (now < state.planNotBefore) return 'its last attempt was not level in time, and it is tried again';
+  if (now < state.changeNotBefore) return 'its last attempt was not level in time, and it is tried again';
   return '';
 }
 
-function isFull({ nodes }: Context, node: string): boolean {
-  return nodes.live(node)?.heartbeat?.diskFull === true;
+function isFull({ nodes }: Context, node: string | null): boolean {
+  return node !== null && nodes.live(node)?.heartbeat?.diskFull === true;
 }
 
 /** A target that got full while it was copied to is given its room back, and tried again later and later. */
-function giveRoomBack(
+function backOffFull(
   context: Context,
   state: PartitionState,
   { to, partition }: VoterMove,
   now: number,
 ): void {
   if (state.move === null || to === null) return;
-  const { full } = context.rebalance;
+  const { full } = context.moves;
   const { planBackoffMs, fullBackoffMsMax } = context.options;
   const { until, times } = full.get(to) ?? { until: now, times: 0 };
   // Several copies to it may end at once.
@@ -106,13 +110,13 @@ function nodesOf({ record }: PartitionState, { to }: VoterMove): string[] {
 }
 
 /** What a partition's moves come to: one of them may begin, or goes on, and the others wait. */
-function lookAt(
+function nextMove(
   context: Context,
   state: PartitionState,
   moves: readonly VoterMove[],
   now: number,
 ): { readonly move: VoterMove; readonly begun: boolean } | null {
-  const { waiting } = context.rebalance;
+  const { waiting } = context.moves;
   const { move: chosen } = state;
   if (chosen !== null && !moves.some(({ from, to }) => from === chosen.from && to === chosen.to)) {
     for (const move of moves) waiting.set(move, 'a voter of its partition is moved by hand');
@@ -124,10 +128,10 @@ function lookAt(
   const next = begun ?? moves.find((move) => obstacles.get(move) === '');
   for (const move of moves)
     if (move !== next) waiting.set(move, obstacles.get(move) || 'another move of its partition comes first');
-  const isKept = begun !== undefined && (state.plan !== null || !isRoomWanted(context, begun));
-  if (begun !== undefined && !isKept) giveRoomBack(context, state, begun, now);
+  const isKept = begun !== undefined && (state.change !== null || !isFull(context, begun.to));
+  if (begun !== undefined && !isKept) backOffFull(context, state, begun, now);
   // Chosen before there was an obstacle, maybe.
-  if (state.plan === null) state.move = isKept ? begun : null;
+  if (state.change === null) state.move = isKept ? begun : null;
   if (next === undefined) return null;
   const obstacle = obstacles.get(next)!;
   if (obstacle === '') return { move: next, begun: begun !== undefined };
@@ -135,24 +139,21 @@ function lookAt(
   return null;
 }
 
-function isRoomWanted(context: Context, { to }: VoterMove): boolean {
-  return to !== null && isFull(context, to);
-}
-
 /** Begins and goes on with as many moves as the nodes may take part in; replicas of nodes that are away first. */
-export function carryOut(context: Context, plan: RebalanceRecord, now: number): void {
-  const { perNode } = moveSettingsOf(context);
-  const { nodes, partitions, rebalance } = context;
+export function stepMoves(context: Context, plan: MovePlan, now: number): void {
+  const { perNode } = context.store.moveSettings();
+  const { nodes, partitions } = context;
+  const { waiting } = context.moves;
   const busy = new Map<string, number>();
   const isFree = (id: string): boolean => (busy.get(id) ?? 0) < perNode;
   const occupy = (state: PartitionState, move: VoterMove): void => {
     for (const id of nodesOf(state, move)) busy.set(id, (busy.get(id) ?? 0) + 1);
   };
-  rebalance.waiting.clear();
+  waiting.clear();
   const ready: VoterMove[] = [];
   for (const [partition, moves] of byPartition(openMoves(context, plan))) {
     const state = partitions.get(partition)!;
-    const found = lookAt(context, state, moves, now);
+    const found = nextMove(context, state, moves, now);
     if (found === null) continue;
     if (found.begun) occupy(state, found.move);
     else ready.push(found.move);
@@ -164,7 +165,7 @@ export function carryOut(context: Context, plan: RebalanceRecord, now: number): 
       state.move = move;
       occupy(state, move);
     } else {
-      rebalance.waiting.set(move, 'its turn: its nodes take part in as many moves as they may');
+      waiting.set(move, 'its turn: its nodes take part in as many moves as they may');
     }
   }
 }
@@ -173,11 +174,11 @@ export function carryOut(context: Context, plan: RebalanceRecord, now: number): 
  * Takes back what can be of a plan: learners; a change of voters that has begun is ended. Returns whether nothing is left that can be: a
  * partition that has no leader keeps nobody waiting, its learner is dropped when it has one.
  */
-export function windUp(context: Context, plan: RebalanceRecord, now: number): boolean {
+export function stepAbort(context: Context, plan: MovePlan, now: number): boolean {
   let left = false;
   for (const partition of byPartition(plan.moves).keys()) {
     const state = context.partitions.get(partition)!;
-    const { record, plan: change } = state;
+    const { record, change } = state;
     if (change === null) state.move = null;
     if (change?.reason === 'move' && now - change.startedAt < context.options.reconfigureMs) left = true;
     if (record?.established !== true || state.rebuilding) continue;

@@ -2,15 +2,15 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { partitionOf } from '../../../common/hash.ts';
 import { countLeaders } from '../leaders/balance-rule.ts';
+import type { VoterMove } from '../state/store-entries.ts';
+import { explainPartition } from './explain.ts';
 import {
   composeMoves,
-  explainPartition,
   LOAD_BOUND_DEFAULT,
   overfullNodes,
   type PlacementInput,
   placePartitions,
   planMoves,
-  type VoterMove,
 } from './placement-rule.ts';
 import { partitionToken, Ring, type RingNode } from './ring.ts';
 

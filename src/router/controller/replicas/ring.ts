@@ -1,6 +1,6 @@
 /**
  * The placement ring: every node owns vnodes at pseudo-random tokens; a partition sits at the hash of its number and
- * belongs to the nodes met clockwise from there. Owns the geometry only: load bounds and zones are `placement.ts`.
+ * belongs to the nodes met clockwise from there. Owns the geometry only: load bounds and zones are `placement-rule.ts`.
  * INVARIANT: a pure function of the node ids, weights and vnode count, the same on every machine; adding a node changes
  * only the order in which others are met after its own tokens.
  * Source: Karger et al., Consistent Hashing and Random Trees, STOC 1997.

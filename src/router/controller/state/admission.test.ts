@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { ScriptedCluster } from '../../../../test/support/scripted-cluster.ts';
 import { LOG_END_LOST } from '../../../common/damage.ts';
 import type { Controller } from '../controller.ts';
-import type { Effects } from './store-entries.ts';
+import type { Effects } from './effects.ts';
 
 const KEY = 'node/n2' as const;
 

@@ -8,29 +8,22 @@
 import { assert } from '../../../common/errors.ts';
 import { HEARTBEAT_MS, PHI_THRESHOLD, SUSPECT_FLOOR_MS } from '../../../common/limits.ts';
 
-/** Numbers of the detector; all times in ms. */
-export interface DetectorOptions {
-  readonly phiThreshold: number;
-  /** Silence below this never counts while the stream is up. */
-  readonly floorMs: number;
-  /** A closed stream that does not come back for this long is death. */
-  readonly disconnectMs: number;
-  /** A gap between ticks above this is our own stall. */
-  readonly stallMs: number;
-  /** A node that was never heard of is given this long. */
-  readonly firstContactMs: number;
-  /** Intervals remembered per node. */
-  readonly window: number;
-}
-
-export const DETECTOR_DEFAULTS: DetectorOptions = {
+const DETECTOR_DEFAULTS = {
   phiThreshold: PHI_THRESHOLD,
+  /** Silence below this never counts while the stream is up. */
   floorMs: SUSPECT_FLOOR_MS,
+  /** A closed stream that does not come back for this long is death. */
   disconnectMs: 200,
+  /** A gap between ticks above this is our own stall. */
   stallMs: 150,
+  /** A node that was never heard of is given this long. */
   firstContactMs: 3_000,
+  /** Intervals remembered per node. */
   window: 64,
 };
+
+/** Numbers of the detector; all times in ms. */
+export type DetectorOptions = Readonly<typeof DETECTOR_DEFAULTS>;
 
 /** What is thought of a node. `reason` is empty while alive. */
 export interface Verdict {
@@ -119,10 +112,6 @@ export class FailureDetector {
       if (watched.heardAt !== null) watched.heardAt = Math.min(now, watched.heardAt + gap);
       watched.tainted = true;
     }
-  }
-
-  forget(node: string): void {
-    this.#nodes.delete(node);
   }
 
   /** Returns the verdict on a watched node. */

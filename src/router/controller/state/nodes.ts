@@ -10,25 +10,31 @@ import { makeReplicaId, mayCreateReplica } from '../../../common/replica-id.ts';
 import type { Leader, NodeRecord, Replica, Topology } from '../../../common/topology.ts';
 import type { Heartbeat, Register, ReplicaReport } from '../../../wire/protocol/index.ts';
 import { type DetectorOptions, FailureDetector, type Verdict } from './failure-detector.ts';
-import type { NodeAttachment } from './store-entries.ts';
+
+/** A node's first message on its control stream, and what the shell knows of it. `reports` holds all of its replicas. */
+export interface NodeAttachment {
+  readonly incarnation: string;
+  readonly boot: number;
+  readonly register: Register;
+  /** The cluster the node belongs to; empty before it has joined one. */
+  readonly clusterId: string;
+  readonly reports: readonly ReplicaReport[];
+  /** The last topology the node was pushed, or null. */
+  readonly knownTopology: Topology | null;
+}
 
 /** A node's present or last stream. */
-export interface NodeState {
+export interface NodeState extends Omit<NodeAttachment, 'reports'> {
   readonly id: string;
   readonly attached: boolean;
   /** Counts streams: what was sent on an earlier one may be lost. */
-  readonly session: number;
-  readonly incarnation: string;
-  readonly boot: number;
+  readonly stream: number;
   /** Random id of the process run. */
   readonly run: string;
   /** The run that the store named when it attached; empty: none. */
   readonly storedRun: string;
   /** How its durable position shows its directory to be an old copy; empty if it does not. */
   readonly regressed: string;
-  readonly register: Register;
-  readonly clusterId: string;
-  readonly knownTopology: Topology | null;
   readonly heartbeat: Heartbeat | null;
   /** By partition and replica id. */
   readonly reports: ReadonlyMap<number, ReadonlyMap<string, ReplicaReport>>;
@@ -64,20 +70,19 @@ function smoothed(before: number | undefined, now: number): number {
 export class NodeRegistry {
   readonly #detector: FailureDetector;
   readonly #nodes = new Map<string, MutableNode>();
-  readonly #watched = new Set<string>();
   /** The furthest durable position that a node has told of its directory. */
   readonly #heard = new Map<string, { incarnation: string; run: string; durableLsn: number }>();
-  #verdicts = new Map<string, Verdict>();
+  /** Of every node that is watched. */
+  readonly #verdicts = new Map<string, Verdict>();
   /** Since when a node has been known to be dead. */
   readonly #deadSince = new Map<string, number>();
 
-  constructor(detector: Partial<DetectorOptions>) {
+  constructor(detector?: Partial<DetectorOptions>) {
     this.#detector = new FailureDetector(detector);
   }
 
   /** Watches a node that records name, so that one that never comes is found dead. */
   expect(now: number, node: string): void {
-    this.#watched.add(node);
     this.#detector.watch(now, node);
     if (!this.#verdicts.has(node)) this.#verdicts.set(node, this.#detector.verdict(now, node));
   }
@@ -94,17 +99,13 @@ export class NodeRegistry {
     const regressed =
       durableLsn < lsn ? `its WAL ends at ${durableLsn}, it had told ${lsn} to be durable` : '';
     this.#nodes.set(id, {
+      ...attachment,
       id,
       attached: true,
-      session: (previous?.session ?? 0) + 1,
-      incarnation,
-      boot: attachment.boot,
+      stream: (previous?.stream ?? 0) + 1,
       run,
       storedRun,
       regressed,
-      register: attachment.register,
-      clusterId: attachment.clusterId,
-      knownTopology: attachment.knownTopology,
       heartbeat: null,
       reports,
       loads: new Map(),
@@ -163,13 +164,12 @@ export class NodeRegistry {
   tick(now: number): { node: string; verdict: Verdict }[] {
     this.#detector.tick(now);
     const changed: { node: string; verdict: Verdict }[] = [];
-    for (const node of this.#watched) {
+    for (const [node, before] of this.#verdicts) {
       const verdict = this.#detector.verdict(now, node);
-      const before = this.#verdicts.get(node);
       // The reason is that of the moment of death: it does not change while the node stays dead.
-      if (before !== undefined && before.alive === verdict.alive && !verdict.alive) continue;
+      if (!before.alive && !verdict.alive) continue;
       this.#verdicts.set(node, verdict);
-      if (before?.alive !== verdict.alive) changed.push({ node, verdict });
+      if (before.alive !== verdict.alive) changed.push({ node, verdict });
       if (verdict.alive) this.#deadSince.delete(node);
       else if (!this.#deadSince.has(node)) this.#deadSince.set(node, now);
     }
@@ -200,16 +200,12 @@ export class NodeRegistry {
     return this.#nodes.get(id);
   }
 
-  all(): NodeState[] {
-    return [...this.#nodes.values()];
-  }
-
   attached(): NodeState[] {
-    return this.all().filter((node) => node.attached);
+    return [...this.#nodes.values()].filter((node) => node.attached);
   }
 
   watchedIds(): string[] {
-    return [...this.#watched].sort();
+    return [...this.#verdicts.keys()].sort();
   }
 
   isDraining(id: string): boolean {
@@ -218,7 +214,7 @@ export class NodeRegistry {
 
   /** Nodes that may be given leaderships, sorted. */
   leadable(): string[] {
-    return this.all()
+    return this.attached()
       .filter((node) => this.live(node.id) !== null && !this.isDraining(node.id))
       .map((node) => node.id)
       .sort();
@@ -254,17 +250,7 @@ export class NodeRegistry {
     if (node?.attached !== true) return null;
     const { alive, reason } = this.verdict(id);
     const { incarnation, boot, run, register } = node;
-    return {
-      id,
-      incarnation,
-      boot,
-      address: register.address,
-      clientAddress: register.clientAddress,
-      zone: register.zone,
-      alive,
-      reason,
-      pid: register.pid,
-      run,
-    };
+    const { address, clientAddress, zone, pid } = register;
+    return { id, incarnation, boot, address, clientAddress, zone, alive, reason, pid, run };
   }
 }

@@ -29,6 +29,11 @@ export function sealedReplicas(record: PartitionRecord): Replica[] {
   return [...record.voters, ...previous];
 }
 
+/** Returns the sets of which a quorum is needed, each with its name for people. */
+export function quorumSets(voters: readonly Replica[], previous: readonly Replica[]) {
+  return Object.entries({ voters, 'previous voters': previous }).filter(([, set]) => set.length > 0);
+}
+
 /** Whether `to` adds one replica to `from`, removes one, or replaces one. */
 export function isSingleStep(from: readonly Replica[], to: readonly Replica[]): boolean {
   const added = to.filter((replica) => !hasReplica(from, replica.id)).length;
@@ -95,7 +100,7 @@ export function bootstrapRecord(partition: number, voters: readonly Replica[]): 
 export interface Reservation {
   readonly epoch: number;
   readonly reservationId: string;
-  readonly voters?: readonly Replica[];
+  readonly voters?: readonly Replica[] | undefined;
 }
 
 /** Returns the record that reserves an epoch: no leader, a fresh reservation id, sets by the reconfiguration rules. */

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { StoreView } from './store-view.ts';
 import type { StoreEntry } from './store-entries.ts';
+import { StoreView } from './store-view.ts';
 
 function cluster(revision: number, partitions = 4): StoreEntry {
   return { key: 'cluster', revision, value: { clusterId: 'c', partitions, replicationFactor: 3 } };

@@ -4,17 +4,16 @@
  * before the key is written again, never repeated blindly (DESIGN section 5, Record).
  */
 import { assert } from '../../../common/errors.ts';
-import type { NodeRecord, PartitionRecord } from '../../../common/topology.ts';
-import type {
-  CasEffect,
-  CasOutcome,
-  ClusterRecord,
-  ReadEffect,
-  RebalanceRecord,
-  StoreChange,
-  StoreEntry,
-  StoreKey,
-} from './store-entries.ts';
+import {
+  ACK_DEFAULTS,
+  type AckDefaults,
+  MOVE_SETTINGS,
+  type MoveSettings,
+  type NodeRecord,
+  type PartitionRecord,
+} from '../../../common/topology.ts';
+import type { CasEffect, CasOutcome, ReadEffect } from './effects.ts';
+import type { ClusterRecord, MovePlan, StoreChange, StoreEntry, StoreKey } from './store-entries.ts';
 
 /** What a finished request brought: keys whose confirmed entry is now known (absent ones too). */
 export interface Settled {
@@ -48,13 +47,20 @@ export class StoreView {
     return entry?.key === 'cluster' ? entry.value : null;
   }
 
-  rebalance(): RebalanceRecord | null {
+  acks(): AckDefaults {
+    return this.cluster()?.acks ?? ACK_DEFAULTS;
+  }
+
+  moveSettings(): MoveSettings {
+    return this.cluster()?.moves ?? MOVE_SETTINGS;
+  }
+
+  movePlan(): MovePlan | null {
     return this.cluster()?.rebalance ?? null;
   }
 
-  /** Sends the compare-and-swap of the cluster's record with another plan of moves. There is one, and it is free. */
-  writeRebalance(plan: RebalanceRecord): void {
-    const value = { ...this.cluster()!, rebalance: plan };
+  /** Sends the compare-and-swap of the cluster's record, which must not be busy. */
+  writeCluster(value: ClusterRecord): void {
     this.write([{ key: 'cluster', revision: this.revisionOf('cluster') + 1, value }]);
   }
 
@@ -69,17 +75,16 @@ export class StoreView {
   }
 
   nodes(): NodeRecord[] {
-    const found: NodeRecord[] = [];
-    for (const [key, entry] of this.#entries)
-      if (key.startsWith('node/')) found.push(entry.value as NodeRecord);
-    return found;
+    return this.#valuesBelow('node/') as NodeRecord[];
   }
 
   partitions(): PartitionRecord[] {
-    const found: PartitionRecord[] = [];
-    for (const [key, entry] of this.#entries) {
-      if (key.startsWith('partition/')) found.push(entry.value as PartitionRecord);
-    }
+    return this.#valuesBelow('partition/') as PartitionRecord[];
+  }
+
+  #valuesBelow(prefix: string): StoreEntry['value'][] {
+    const found = [];
+    for (const { key, value } of this.#entries.values()) if (key.startsWith(prefix)) found.push(value);
     return found;
   }
 

@@ -1,0 +1,75 @@
+/**
+ * The state machine of one partition: what is next follows from its confirmed record. A record that is lost or stale is rebuilt,
+ * an epoch without a leader gets one, a leader that cannot go on is failed over; only then come planned changes.
+ */
+import { compareFound, isContradicted, isContradictedByReplicas, stepRebuild } from './formation/index.ts';
+import {
+  bestTarget,
+  confirmHeld,
+  confirmWhenEstablished,
+  failOver,
+  leaderProblem,
+  leadsAlone,
+  prepare,
+  reserveEpoch,
+  revoke,
+  startChange,
+} from './leaders/index.ts';
+import { stepReconfiguration } from './replicas/index.ts';
+import { type Context, emit, hasReplica, type PartitionState } from './state/index.ts';
+
+/** Takes the next step of a partition whose record is not being written or read. */
+export function stepPartition(context: Context, state: PartitionState, now: number): void {
+  const { record } = state;
+  if (record === null || state.rebuilding) return stepRebuild(context, state);
+  if (isContradicted(state) || isContradictedByReplicas(context, state)) {
+    if (state.verifiedRevision !== record.revision)
+      return context.store.read([`partition/${state.partition}`]);
+    emit(context, 'error', 'store_has_forgotten', { partition: state.partition, epoch: record.epoch });
+    state.rebuilding = true;
+    stepRebuild(context, state);
+    return;
+  }
+  const problem = record.leader === null ? '' : leaderProblem(context, state, now);
+  const unheard = compareFound(context, state);
+  if (unheard !== '') {
+    if (record.leader === null || problem !== '') state.unavailable = unheard;
+    return;
+  }
+  if (record.leader === null) return revoke(context, state, now);
+  if (problem !== '') {
+    if (!confirmHeld(context, state)) failOver(context, state, now, problem);
+    return;
+  }
+  if (record.established) return stepPlanned(context, state, now);
+  if (confirmWhenEstablished(context, state)) return;
+  if (leadsAlone(context, record)) {
+    state.unavailable = `one of two voters is lost; ${record.leader.node} fills a new replica`;
+    stepPlanned(context, state, now);
+  } else {
+    state.unavailable = `waiting for ${record.leader.node} to commit in epoch ${record.epoch}`;
+  }
+}
+
+/** One step of a partition that is established, or led by the survivor of two voters: go on with its change, or start a repair. */
+function stepPlanned(context: Context, state: PartitionState, now: number): void {
+  if (state.change !== null) return prepare(context, state, state.change, now);
+  const record = state.record!;
+  const report = context.nodes.reportOf(state.partition, record.leader!);
+  if (report?.paused === true && report.ledEpoch === record.epoch) {
+    // Somebody else's Prepare: under way, or forgotten, and then the leader waits for a new epoch.
+    state.pausedSince ??= now;
+    if (now - state.pausedSince < context.options.resumeMs) return;
+    startChange(context, state, now, 'resume', record.leader!.replica, null);
+    reserveEpoch(context, state, 'the leader is paused and no change is under way');
+    return;
+  }
+  state.pausedSince = null;
+  if (now < state.changeNotBefore) return;
+  if (!hasReplica(record.voters, record.leader!.replica)) {
+    const target = bestTarget(context, state);
+    if (target !== null) startChange(context, state, now, 'outside', target.id, null);
+    return;
+  }
+  stepReconfiguration(context, state, now);
+}

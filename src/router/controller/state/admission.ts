@@ -1,0 +1,85 @@
+/**
+ * Writes the records of nodes: which run is admitted, whether it lives, whether it is a member. Refuses the runs that may not
+ * take part, by the rules of `runs.ts`.
+ */
+import { LOG_END_LOST } from '../../../common/damage.ts';
+import type { Membership, NodeRecord } from '../../../common/topology.ts';
+import { type Context, emit } from './context.ts';
+import type { NodeState } from './nodes.ts';
+import { sealedReplicas } from './record-rules.ts';
+import { formerRuns, isAdmitted, isOvertaken, rollbackProblem } from './runs.ts';
+
+/**
+ * Keeps the stored node records true, and refuses runs on old copies of directories. Death is written for every node, life
+ * only for those that are here.
+ */
+export function writeNodes(context: Context, now: number): void {
+  const { nodes, store, pending } = context;
+  for (const id of nodes.watchedIds()) {
+    const key = `node/${id}` as const;
+    refuseRun(context, now, id);
+    const stored = store.node(id);
+    if (store.busy(key)) continue;
+    const verdict = nodes.verdict(id);
+    const present = nodes.recordOf(id);
+    const membership = membershipOf(pending.membership.get(id), stored, present !== null);
+    const known =
+      stored !== null && !verdict.alive ? { ...stored, alive: false, reason: verdict.reason } : stored;
+    const heard =
+      present === null ? known : { ...present, formerRuns: formerRuns(stored, present.incarnation) };
+    const wanted = heard === null ? null : { ...heard, membership };
+    if (wanted === null || (stored !== null && sameNode(stored, wanted))) {
+      pending.membership.delete(id);
+      continue;
+    }
+    store.write([{ key, revision: store.revisionOf(key) + 1, value: wanted }]);
+  }
+}
+
+/** What is ordered, else what is stored; who comes back is not gone. */
+function membershipOf(
+  ordered: Membership | undefined,
+  stored: NodeRecord | null,
+  isPresent: boolean,
+): Membership {
+  const { membership = 'NODE_MEMBER' } = stored ?? {};
+  if (!isPresent) return ordered ?? membership;
+  const asked = ordered === 'NODE_GONE' ? undefined : ordered;
+  return asked ?? (membership === 'NODE_GONE' ? 'NODE_MEMBER' : membership);
+}
+
+/** Ends the stream of a run that may not take part. Before anything of it counts: also while its record is being written. */
+export function refuseRun(context: Context, now: number, id: string): void {
+  const node = context.nodes.get(id);
+  const stored = context.store.node(id);
+  if (node?.attached !== true) return;
+  if (isOvertaken(stored, node)) {
+    const message = `another run of ${id} has been admitted since this one attached`;
+    context.outbox.rejections.push({ node: id, code: 'UNAVAILABLE', message });
+    context.nodes.refuse(now, id);
+    return;
+  }
+  const problem = rollbackProblem(stored, node) || node.regressed || lostEndProblem(context, node);
+  if (problem === '') return;
+  const message = `the data directory of ${id} is an old copy: ${problem}`;
+  context.outbox.rejections.push({ node: id, code: 'ROLLED_BACK', message });
+  emit(context, 'error', 'node_rolled_back', { node: id, incarnation: node.incarnation, reason: problem });
+  context.nodes.refuse(now, id);
+}
+
+/** A node may go on without the end of its log only where nobody else counts on what it has promised. */
+function lostEndProblem({ partitions, store }: Context, node: NodeState): string {
+  if (node.register.durableLsn !== LOG_END_LOST || isAdmitted(store.node(node.id), node)) return '';
+  const sets = [...partitions.values()].map(({ record }) => (record === null ? [] : sealedReplicas(record)));
+  const isShared = sets.some((set) => set.length > 1 && set.some((replica) => replica.node === node.id));
+  return isShared ? 'the end of its WAL is lost, and it votes with others' : '';
+}
+
+/** Equal in everything that others act on: a stored reason stays while the node stays dead. */
+function sameNode(a: NodeRecord, b: NodeRecord): boolean {
+  const fields = ['incarnation', 'boot', 'address', 'clientAddress', 'zone', 'alive', 'pid', 'run'] as const;
+  return (
+    fields.every((field) => a[field] === b[field]) &&
+    (a.membership ?? 'NODE_MEMBER') === (b.membership ?? 'NODE_MEMBER')
+  );
+}
