@@ -1,0 +1,134 @@
+/**
+ * A new epoch while the leader lives: a hand-over (drain, balance, a leader outside the voters) or other voters (repair, move).
+ * Prepare, wait until the target is level, reserve; the rest is `failover.ts`.
+ * INVARIANT: once a Prepare was sent, a new epoch follows, whatever happens: the old leader does not resume before it.
+ */
+import type { Replica } from '../../../common/topology.ts';
+import {
+  backoff,
+  type Context,
+  emit,
+  hasReplica,
+  isDue,
+  noteSent,
+  type PartitionState,
+  type PlannedChange,
+  sameSet,
+} from '../state/index.ts';
+import { reserveEpoch } from './failover.ts';
+
+/** Entries by which a follower may trail and still count as a good target: a Prepare closes such a gap in a moment. */
+const LAG_SMALL = 1_000;
+
+/** Begins a planned change of an established partition that has none. */
+export function startChange(
+  context: Context,
+  state: PartitionState,
+  now: number,
+  reason: PlannedChange['reason'],
+  target: string,
+  voters: readonly Replica[] | null,
+): void {
+  const { epoch, leader } = state.record!;
+  const stays = voters !== null && hasReplica(voters, leader!.replica);
+  state.change = {
+    reason,
+    epoch,
+    leader: leader!,
+    target,
+    preferred: stays ? leader!.replica : target,
+    voters,
+    startedAt: now,
+    prepared: undefined,
+    reservationId: '',
+    reservedAt: null,
+    unplanned: false,
+  };
+  emit(context, 'info', 'planned_change_started', { partition: state.partition, epoch, reason, target });
+}
+
+/** Sends Prepare until the leader says that the target is level, or time is up; then reserves. */
+export function prepare(context: Context, state: PartitionState, change: PlannedChange, now: number): void {
+  const record = state.record!;
+  const report = context.nodes.reportOf(state.partition, change.leader);
+  const level =
+    report?.ledEpoch === change.epoch &&
+    report.paused &&
+    report.levelTarget === change.target &&
+    change.prepared !== undefined;
+  const late = now - change.startedAt >= context.options.prepareMs;
+  if (level || late) {
+    const { epoch, target } = change;
+    if (!level)
+      emit(context, 'warn', 'planned_change_not_level', { partition: state.partition, epoch, target });
+    // A target that did not become level must not be needed for the quorum of new voters, and another controller may
+    // have dropped it from the learners meanwhile.
+    const possible =
+      level &&
+      change.voters?.every(({ id }) => hasReplica(record.voters, id) || hasReplica(record.learners, id));
+    const voters = possible === true && change.voters !== null ? change.voters : record.voters;
+    reserveEpoch(context, state, `planned: ${change.reason}`, voters);
+    return;
+  }
+  const node = context.nodes.get(change.leader.node);
+  if (node === undefined || !node.attached || !isDue(change.prepared, now, node.stream)) return;
+  change.prepared = noteSent(context, change.prepared, now, node.stream);
+  const message = { partition: state.partition, epoch: change.epoch, target: change.target };
+  context.outbox.prepares.push({ node: change.leader.node, prepare: message });
+}
+
+/** Closes a change when its new epoch has a leader, or when somebody else's epoch came first. */
+export function finishChange(context: Context, state: PartitionState, now: number): void {
+  const change = state.change;
+  if (change === null) return;
+  const record = state.record!;
+  state.change = null;
+  const reached =
+    record.leader?.replica === change.preferred &&
+    (change.voters === null || sameSet(change.voters, record.voters));
+  state.changeFailures = reached ? 0 : state.changeFailures + 1;
+  const { planBackoffMs, planBackoffMsMax } = context.options;
+  state.changeNotBefore = reached
+    ? now
+    : now + backoff(planBackoffMs, planBackoffMsMax, state.changeFailures - 1);
+  emit(context, reached ? 'info' : 'warn', 'planned_change_finished', {
+    partition: state.partition,
+    epoch: record.epoch,
+    reason: change.reason,
+    reached,
+    unplanned: change.unplanned,
+    tookMs: Math.round(now - change.startedAt),
+  });
+}
+
+/** The voter that should lead next: live, healthy, not draining, not far behind, with few leaderships. */
+export function bestTarget(context: Context, state: PartitionState): Replica | null {
+  const record = state.record!;
+  const candidates = record.voters.filter((replica) => canLead(context, state, replica));
+  if (candidates.length === 0) return null;
+  const lastIndex = (replica: Replica): number =>
+    context.nodes.reportOf(state.partition, replica)?.lastIndex ?? 0;
+  const highest = Math.max(...candidates.map(lastIndex));
+  const behind = (replica: Replica): number => (highest - lastIndex(replica) > LAG_SMALL ? 1 : 0);
+  const leaders = (replica: Replica): number => context.leaderCounts.get(replica.node) ?? 0;
+  candidates.sort((a, b) => behind(a) - behind(b) || leaders(a) - leaders(b) || (a.id < b.id ? -1 : 1));
+  return candidates[0]!;
+}
+
+/** Whether a voter other than the leader may be handed the leadership. */
+export function canLead(context: Context, state: PartitionState, replica: Replica): boolean {
+  return (
+    replica.id !== state.record!.leader!.replica &&
+    context.nodes.live(replica.node) !== null &&
+    !context.nodes.isDraining(replica.node) &&
+    context.store.node(replica.node)?.membership !== 'NODE_LEAVING' &&
+    context.nodes.health(state.partition, replica) === 'healthy'
+  );
+}
+
+/** Returns how many planned changes of some kind are under way. */
+export function countChanges(context: Context, counts: (change: PlannedChange) => boolean): number {
+  let active = 0;
+  for (const { change } of context.partitions.values()) if (change !== null && counts(change)) active += 1;
+  return active;
+}

@@ -1,0 +1,244 @@
+/**
+ * What operators order of moves: to run or abort a plan, other settings, a node that leaves or is forgotten. Checks each order,
+ * keeps it pending until the topology store has it, and answers with how the moves stand then.
+ * INVARIANT: a node that a record names, as voter, previous voter or learner, or that is attached, is not forgotten.
+ */
+import { RingkeepError } from '../../../common/errors.ts';
+import {
+  LOST_AFTER_S_MAX,
+  LOST_AFTER_S_MIN,
+  MOVE_BYTES_MAX,
+  MOVE_BYTES_MIN,
+  MOVES_PER_NODE_MAX,
+  REPLICATION_FACTOR_MAX,
+} from '../../../common/limits.ts';
+import type { Membership, MoveSettings } from '../../../common/topology.ts';
+import type { Move, MoveChange, MovesReply, MovesRequest } from '../../../wire/protocol/index.ts';
+import { type Context, emit, isGone, isMember, type MoveConfiguration, writeNodes } from '../state/index.ts';
+import { explainReplicas } from './explain.ts';
+import { previewMoves } from './move-plan.ts';
+import {
+  Meter,
+  type MoveStatus,
+  overfullNow,
+  type PlanStatus,
+  planStatus,
+  type TransferSizes,
+  Transfers,
+} from './move-status.ts';
+import type { PlacementPlan } from './placement-rule.ts';
+
+/** An order that was taken. */
+export interface Order<Reply> {
+  /** Absent: it only asks, and is answered at once. */
+  isStored?(): boolean;
+  /** @throws RingkeepError if it has come to nothing */
+  reply(): Reply;
+}
+
+/** Part of one controller run. Only once the cluster is formed; what cannot be done throws RingkeepError INVALID_ARGUMENT. */
+export class MoveOrders {
+  readonly #context: Context;
+  readonly #meter = new Meter();
+  readonly #transfers = new Transfers();
+
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  /** Takes an order as it comes over the wire. */
+  take(now: number, request: MovesRequest, sizes: TransferSizes): Order<MovesReply> {
+    const { order, node, partition } = request;
+    const reply = (): MovesReply => this.#reply(now, sizes);
+    const isStored = (): boolean => this.configured;
+    switch (order) {
+      case 'MOVES_TELL':
+        return { reply };
+      case 'MOVES_PREVIEW':
+        return { reply: () => this.#previewReply(now, sizes) };
+      case 'MOVES_EXPLAIN': {
+        const { size } = this.#context.partitions;
+        if (partition >= size) refuse(`partitions are numbered from 0 to ${size - 1}`);
+        return { reply: () => ({ ...reply(), choices: explainReplicas(this.#context, now, partition) }) };
+      }
+      case 'MOVES_RUN':
+      case 'MOVES_ABORT':
+        return this.#runOrAbort(order === 'MOVES_RUN', reply);
+      case 'MOVES_CONFIGURE':
+        this.configure(changeOf(request));
+        return { isStored, reply };
+      case 'MOVES_MEMBERSHIP':
+        this.setMembership(now, node, request.membership);
+        return { isStored, reply };
+      case 'MOVES_FORGET': {
+        this.#forget(now, node);
+        const isBack = (): boolean => !isGone(this.#context.store.node(node));
+        return { isStored, reply: () => (isBack() ? refuse(`${node} has come back meanwhile`) : reply()) };
+      }
+      default:
+        return refuse('unknown order');
+    }
+  }
+
+  /** Asks for a plan to be made and begun now, also after one was aborted; `status` tells what comes of it. */
+  run(): void {
+    this.#context.pending.plan = true;
+  }
+
+  /** Asks for the plan that runs to be ended: what has been begun is taken back, or ended where it cannot be. */
+  abort(): void {
+    this.#context.pending.abort = true;
+  }
+
+  /** Tells of the plan that is begun or ended only: of an earlier one nobody has asked. */
+  #runOrAbort(isRun: boolean, reply: () => MovesReply): Order<MovesReply> {
+    const { store, pending } = this.#context;
+    const before = store.movePlan();
+    if (isRun) this.run();
+    else this.abort();
+    const isOpen = before?.state === 'running' || (!isRun && before?.state === 'aborting');
+    const isMeant = (): boolean => isOpen || (isRun && store.movePlan()?.id !== before?.id);
+    return {
+      isStored: () => !pending.plan && !pending.abort && !store.busy('cluster'),
+      reply: () => (isMeant() ? reply() : { ...reply(), state: 'none', reason: '', moves: [], plan: '' }),
+    };
+  }
+
+  /** Asks for other settings, or another replication factor. */
+  configure(change: MoveConfiguration): void {
+    const { store, pending } = this.#context;
+    const { bytesPerSecond, perNode, lostAfterSeconds, replicationFactor } = change;
+    checkRange('bytes per second', bytesPerSecond, MOVE_BYTES_MIN, MOVE_BYTES_MAX);
+    checkRange('moves per node', perNode, 1, MOVES_PER_NODE_MAX);
+    if (lostAfterSeconds !== 0)
+      checkRange('lost after, in seconds,', lostAfterSeconds, LOST_AFTER_S_MIN, LOST_AFTER_S_MAX);
+    checkRange('a replication factor', replicationFactor, 1, REPLICATION_FACTOR_MAX);
+    const members = store.nodes().filter(isMember).length;
+    if (replicationFactor !== undefined && replicationFactor > members)
+      refuse(`a replication factor of ${replicationFactor} needs as many nodes, there are ${members}`);
+    pending.configuration = { ...pending.configuration, ...change };
+    stepConfiguration(this.#context);
+  }
+
+  /** Asks for a node to give its replicas away, or to be a member again. */
+  setMembership(now: number, id: string, membership: Membership): void {
+    const record = this.#context.store.node(id);
+    if (membership === 'NODE_GONE' && !isGone(record)) refuse('nodes are forgotten otherwise');
+    if (record === null || isGone(record)) refuse(`there is no node ${id}`);
+    this.#context.pending.membership.set(id, membership);
+    writeNodes(this.#context, now);
+  }
+
+  /** @throws RingkeepError NOT_READY while a partition's record is not known */
+  #forget(now: number, id: string): void {
+    const { store, nodes, partitions, pending } = this.#context;
+    const record = store.node(id);
+    if (record === null || isGone(record)) refuse(`there is no node ${id}`);
+    if (nodes.get(id)?.attached === true) refuse(`${id} runs: stop it first`);
+    let named = 0;
+    for (const state of partitions.values()) {
+      if (state.record === null || state.rebuilding)
+        throw new RingkeepError('NOT_READY', 'not all records of partitions are known yet');
+      const { voters, previousVoters, learners } = state.record;
+      if ([...voters, ...previousVoters, ...learners].some(({ node }) => node === id)) named += 1;
+    }
+    const replicas = named === 1 ? 'a replica' : `replicas of ${named} partitions`;
+    if (named > 0)
+      refuse(`${id} still has ${replicas}: let it give them away first, by ringkeep drain ${id}`);
+    pending.membership.set(id, 'NODE_GONE');
+    writeNodes(this.#context, now);
+  }
+
+  /** Whether all that was asked for of nodes and settings is stored. */
+  get configured(): boolean {
+    const { membership, configuration } = this.#context.pending;
+    return membership.size === 0 && Object.keys(configuration).length === 0;
+  }
+
+  /** Returns how the moves stand. */
+  status(now: number): PlanStatus {
+    return planStatus(this.#context, now);
+  }
+
+  /** Returns what would be moved if that began now. */
+  preview(now: number): PlacementPlan {
+    return previewMoves(this.#context, now);
+  }
+
+  /** Samples how far the transfers are. To be called at least once a second. */
+  measure(now: number, sizes: TransferSizes): void {
+    const plan = this.#context.store.movePlan()?.id ?? '';
+    this.#meter.look(now, plan, () => {
+      this.#transfers.look(plan, this.status(now).moves, (partition, node) =>
+        sizes.copiedOf(partition, node),
+      );
+      return this.#transfers.total;
+    });
+  }
+
+  #previewReply(now: number, sizes: TransferSizes): MovesReply {
+    const { moves: planned, stuck } = this.preview(now);
+    const moves = planned.map((move) => this.#shown({ ...move, state: 'waiting', reason: '' }, sizes));
+    const overfull = overfullNow(this.#context, now, planned);
+    return { ...this.#reply(now, sizes), state: 'preview', reason: '', moves, stuck, plan: '', overfull };
+  }
+
+  #reply(now: number, sizes: TransferSizes): MovesReply {
+    const { store } = this.#context;
+    const status = this.status(now);
+    return {
+      ...status,
+      moves: status.moves.map((move) => this.#shown(move, sizes)),
+      settings: store.moveSettings(),
+      replicationFactor: store.cluster()!.replicationFactor,
+      choices: [],
+      bytesPerSecond: Math.round(this.#meter.rate),
+      plan: store.movePlan()?.id ?? '',
+      overfull: overfullNow(this.#context, now, []),
+    };
+  }
+
+  #shown({ partition, from, to, state, reason }: MoveStatus, sizes: TransferSizes): Move {
+    const sender = this.#context.partitions.get(partition)?.record?.leader?.node ?? '';
+    const bytes = to === null || sender === '' ? 0 : sizes.bytesOf(partition, sender);
+    // Rows are larger than the tables that they come from, which are compressed.
+    const copied = state === 'done' ? bytes : Math.min(bytes, this.#transfers.of({ partition, from, to }));
+    return { partition, from: from ?? '', to: to ?? '', state, reason, bytes, copied, sender };
+  }
+}
+
+/** Writes what is ordered of the cluster's configuration, if its record is free. */
+export function stepConfiguration(context: Context): void {
+  const { store, pending } = context;
+  const cluster = store.cluster();
+  if (Object.keys(pending.configuration).length === 0 || cluster === null || store.busy('cluster')) return;
+  const { replicationFactor = cluster.replicationFactor, ...settings } = pending.configuration;
+  const moves = { ...store.moveSettings(), ...settings };
+  const next = { ...cluster, replicationFactor, moves };
+  if (JSON.stringify(next) === JSON.stringify({ ...cluster, moves: store.moveSettings() })) {
+    pending.configuration = {};
+    return;
+  }
+  emit(context, 'info', 'move_settings_set', { replicationFactor, ...moves });
+  store.writeCluster(next);
+}
+
+/** Only what is named: the rest stays, whoever else changes it at the same time. */
+function changeOf({ settings, replicationFactor }: MovesRequest): MoveConfiguration {
+  const change: { -readonly [Name in keyof MoveSettings]?: MoveSettings[Name] } = {};
+  const { bytesPerSecond, perNode, lostAfterSeconds, automatic }: MoveChange = settings ?? {};
+  if (bytesPerSecond !== undefined) change.bytesPerSecond = bytesPerSecond;
+  if (perNode !== undefined) change.perNode = perNode;
+  if (lostAfterSeconds !== undefined) change.lostAfterSeconds = lostAfterSeconds;
+  if (automatic !== undefined) change.automatic = automatic;
+  return replicationFactor === 0 ? change : { ...change, replicationFactor };
+}
+
+function checkRange(what: string, value: number | undefined, least: number, most: number): void {
+  if (value === undefined || (Number.isSafeInteger(value) && value >= least && value <= most)) return;
+  refuse(`${what} is a whole number from ${least} to ${most}`);
+}
+
+function refuse(text: string): never {
+  throw new RingkeepError('INVALID_ARGUMENT', text);
+}

@@ -1,0 +1,354 @@
+/**
+ * Decides where the replicas of a partition are, and where they move: to the next distinct nodes clockwise on the ring, spread
+ * over zones, none with more than its bounded share. Owns the choice only; `move-plan.ts` stores it and has it carried out.
+ * INVARIANT: deterministic in its arguments. A node carries at most ceil(loadBound * fair share) voters, and no two
+ * voters of a partition share a zone while a zone without one exists; where both cannot hold, zones come first.
+ * Source: Mirrokni, Thorup, Zadimoghaddam, Consistent Hashing with Bounded Loads, 2016.
+ */
+import { assert } from '../../../common/errors.ts';
+import type { OverfullNode, StuckVoter } from '../../../wire/protocol/index.ts';
+import { spreadLeaders } from '../leaders/index.ts';
+import type { VoterMove } from '../state/index.ts';
+import { partitionToken, Ring, type RingNode } from './ring.ts';
+
+/** Most voters on a node, relative to its fair share. */
+export const LOAD_BOUND_DEFAULT = 1.25;
+
+/** What to place where. `loadBound` is above 1; `replicationFactor` is capped by the number of nodes. */
+export interface PlacementInput {
+  readonly partitions: number;
+  readonly replicationFactor: number;
+  readonly nodes: readonly RingNode[];
+  readonly loadBound?: number;
+  readonly vnodes?: number;
+}
+
+/** Node ids by partition: the voters in ring order, and who should lead first (one of them). */
+export interface Placement {
+  readonly voters: readonly (readonly string[])[];
+  readonly leaders: readonly string[];
+}
+
+/** What is to be done, in this order, so that voters suit their nodes, and what cannot be. */
+export interface PlacementPlan {
+  readonly moves: readonly VoterMove[];
+  readonly stuck: readonly StuckVoter[];
+}
+
+/** The working state: loads change as voters are placed. Nodes are their places in the list of the input. */
+export class Board {
+  readonly nodes: readonly RingNode[];
+  readonly voters: number[][];
+  /** Voters that each partition can have. */
+  readonly votersEach: number;
+  readonly load: Uint32Array;
+  readonly capacity: readonly number[];
+  /** Below this a node is short of voters. */
+  readonly least: readonly number[];
+  /** The partitions that a node votes on. */
+  readonly #held: readonly Set<number>[];
+  readonly #ring: Ring;
+  readonly #orders: (Uint16Array | undefined)[];
+  readonly #ranks: (Uint16Array | undefined)[];
+
+  /** `current`: node ids by partition. Voters on nodes that are not listed are left out. */
+  constructor(input: PlacementInput, current: readonly (readonly string[])[]) {
+    const { nodes, partitions, replicationFactor, loadBound = LOAD_BOUND_DEFAULT } = input;
+    assert(loadBound > 1, 'the load bound is above 1');
+    assert(nodes.length > 0 && partitions >= 1 && replicationFactor >= 1, 'something to place somewhere');
+    this.nodes = nodes;
+    const places = new Map(nodes.map(({ id }, place) => [id, place]));
+    this.voters = current.map((ids) => ids.map((id) => places.get(id)).filter((at) => at !== undefined));
+    this.votersEach = Math.min(replicationFactor, nodes.length);
+    this.#ring = new Ring(nodes, input.vnodes);
+    this.#orders = new Array<Uint16Array | undefined>(partitions);
+    this.#ranks = new Array<Uint16Array | undefined>(partitions);
+    const slots = partitions * this.votersEach;
+    const weights = nodes.reduce((sum, { weight = 1 }) => sum + weight, 0);
+    const shares = nodes.map(({ weight = 1 }) => (slots * weight) / weights);
+    this.capacity = shares.map((share) => Math.ceil(loadBound * share));
+    this.least = shares.map((share) => Math.floor(share / loadBound));
+    this.load = new Uint32Array(nodes.length);
+    this.#held = nodes.map(() => new Set());
+    for (const [partition, set] of this.voters.entries())
+      for (const node of set) this.#count(partition, node);
+  }
+
+  /** All nodes in the order in which the ring offers them to a partition. */
+  order(partition: number): Uint16Array {
+    this.#orders[partition] ??= this.#ring.walk(partitionToken(partition));
+    return this.#orders[partition];
+  }
+
+  /** The place of a node in the order of a partition. */
+  rank(partition: number, node: number): number {
+    let ranks = this.#ranks[partition];
+    if (ranks === undefined) {
+      ranks = new Uint16Array(this.nodes.length);
+      for (const [place, id] of this.order(partition).entries()) ranks[id] = place;
+      this.#ranks[partition] = ranks;
+    }
+    return ranks[node]!;
+  }
+
+  /** Whether the voters would be in fewer zones with `to` in the place of `from`. */
+  losesZone(partition: number, from: number, to: number): boolean {
+    let others = false;
+    let doubled = false;
+    for (const node of this.voters[partition]!) {
+      if (node === from) continue;
+      if (this.zone(node) === this.zone(from)) others = true;
+      if (this.zone(node) === this.zone(to)) doubled = true;
+    }
+    return doubled && !others;
+  }
+
+  partitionsOf(node: number): ReadonlySet<number> {
+    return this.#held[node]!;
+  }
+
+  id(node: number): string {
+    return this.nodes[node]!.id;
+  }
+
+  zone(node: number): string {
+    return this.nodes[node]!.zone;
+  }
+
+  zoneCount(nodes: readonly number[]): number {
+    return new Set(nodes.map((node) => this.zone(node))).size;
+  }
+
+  hasRoom(node: number): boolean {
+    return this.load[node]! < this.capacity[node]!;
+  }
+
+  fill(node: number): number {
+    return this.load[node]! / this.capacity[node]!;
+  }
+
+  add(partition: number, node: number): void {
+    this.voters[partition]!.push(node);
+    this.#count(partition, node);
+  }
+
+  remove(partition: number, node: number): void {
+    const voters = this.voters[partition]!;
+    voters.splice(voters.indexOf(node), 1);
+    this.#discount(partition, node);
+  }
+
+  replace(partition: number, from: number, to: number): void {
+    const voters = this.voters[partition]!;
+    voters[voters.indexOf(from)] = to;
+    this.#discount(partition, from);
+    this.#count(partition, to);
+  }
+
+  #count(partition: number, node: number): void {
+    this.load[node]! += 1;
+    this.#held[node]!.add(partition);
+  }
+
+  #discount(partition: number, node: number): void {
+    this.load[node]! -= 1;
+    this.#held[node]!.delete(partition);
+  }
+
+  /** The next voter for a partition that has `chosen`: least used zone first, then room, then ring order. -1: no node is left. */
+  next(partition: number, chosen: readonly number[]): number {
+    const use = new Map<string, number>();
+    for (const node of chosen) use.set(this.zone(node), (use.get(this.zone(node)) ?? 0) + 1);
+    let best = -1;
+    let bestUse = Number.POSITIVE_INFINITY;
+    // In ring order, so that of equals the first stays.
+    for (const node of this.order(partition)) {
+      if (chosen.includes(node)) continue;
+      const used = use.get(this.zone(node)) ?? 0;
+      if (used > bestUse || (used === bestUse && !this.#isBetter(node, best))) continue;
+      best = node;
+      bestUse = used;
+    }
+    return best;
+  }
+
+  /** Of two in zones that are used alike, `other` first in the ring's order: one with room, else the emptiest. */
+  #isBetter(node: number, other: number): boolean {
+    if (this.hasRoom(other)) return false;
+    return this.hasRoom(node) || this.fill(node) < this.fill(other);
+  }
+
+  /** The voter that a partition misses least: of a zone that has others, of a full node, late in the ring's order. */
+  leastNeeded(partition: number): number {
+    const voters = this.voters[partition]!;
+    const order = this.order(partition);
+    const zonesLeft = (node: number): number => this.zoneCount(voters.filter((other) => other !== node));
+    return voters.reduce((best, node) => {
+      const by = zonesLeft(node) - zonesLeft(best) || this.fill(node) - this.fill(best);
+      return by > 0 || (by === 0 && order.indexOf(node) > order.indexOf(best)) ? node : best;
+    });
+  }
+}
+
+/** Gives a partition voters until it has enough; returns the new ones. */
+function fillUp(board: Board, partition: number): number[] {
+  const voters = board.voters[partition]!;
+  const added: number[] = [];
+  while (voters.length < board.votersEach) {
+    const node = board.next(partition, voters);
+    board.add(partition, node);
+    added.push(node);
+  }
+  return added;
+}
+
+/** Moves one voter from `from` to `to` where the ring likes `to` best and no zone spread is lost; null if nowhere. */
+function moveOne(board: Board, from: number, to: number): number | null {
+  let best: number | null = null;
+  let bestRank = Number.POSITIVE_INFINITY;
+  const sameZone = board.zone(from) === board.zone(to);
+  for (const partition of board.partitionsOf(from)) {
+    const voters = board.voters[partition]!;
+    const rank = board.rank(partition, to);
+    if (rank > bestRank || (rank === bestRank && partition > best!)) continue;
+    if (voters.includes(to) || (!sameZone && board.losesZone(partition, from, to))) continue;
+    best = partition;
+    bestRank = rank;
+  }
+  if (best !== null) board.replace(best, from, to);
+  return best;
+}
+
+type Moved = (partition: number, from: number, to: number) => void;
+
+/** Relieves nodes above their capacity, and fills nodes below their least share, from the fullest to the emptiest. */
+function level(board: Board, moved: Moved): void {
+  const { load, least, capacity } = board;
+  const isOver = (node: number): boolean => load[node]! > capacity[node]!;
+  const isShort = (node: number): boolean => load[node]! < least[node]!;
+  const mayGo = (from: number, to: number): boolean => {
+    if (!isOver(from) && (!isShort(to) || load[from]! <= least[from]!)) return false;
+    return board.hasRoom(to) && load[from]! > load[to]! + 1;
+  };
+  const byFill = (): number[] =>
+    board.nodes
+      .map((_, node) => node)
+      .sort((a, b) => board.fill(a) - board.fill(b) || (board.id(a) < board.id(b) ? -1 : 1));
+  const step = (): boolean => {
+    const ascending = byFill();
+    for (const from of ascending.toReversed()) {
+      for (const to of ascending) {
+        if (!mayGo(from, to)) continue;
+        const partition = moveOne(board, from, to);
+        if (partition === null) continue;
+        moved(partition, from, to);
+        return true;
+      }
+    }
+    return false;
+  };
+  // Every step lowers the sum of squared loads, so this ends.
+  while (step());
+}
+
+/** Places every partition of a new cluster. The numbers of first leaders per node differ by at most one where the
+ *  voters allow it. */
+export function placePartitions(input: PlacementInput): Placement {
+  const empty = Array.from({ length: input.partitions }, () => []);
+  const board = new Board(input, empty);
+  for (const partition of empty.keys()) fillUp(board, partition);
+  level(board, () => {});
+  const ids = input.nodes.map(({ id }) => id);
+  const voters = board.voters.map((set) => set.map((node) => ids[node]!));
+  return { voters, leaders: spreadLeaders(voters, ids) };
+}
+
+/** Mends a partition with voters whose nodes are gone, too few voters, or too many. */
+function resize(board: Board, partition: number, gone: readonly string[], wanted: number): PlacementPlan {
+  const added = fillUp(board, partition);
+  // Of those that should go, as many as can be spared; where there are too few nodes, the others stay: nobody is there to take over.
+  const spared = Math.max(0, board.voters[partition]!.length + gone.length - wanted);
+  const open = gone.slice(0, spared);
+  const moves = added.map(
+    (node): VoterMove => ({ partition, from: open.shift() ?? null, to: board.id(node) }),
+  );
+  for (const from of open) moves.push({ partition, from, to: null });
+  while (board.voters[partition]!.length > wanted) {
+    const node = board.leastNeeded(partition);
+    board.remove(partition, node);
+    moves.push({ partition, from: board.id(node), to: null });
+  }
+  return { moves, stuck: gone.slice(spared).map((node) => ({ partition, node })) };
+}
+
+/** Moves voters that share a zone although another has none. */
+function spreadOverZones(board: Board, partition: number, moved: Moved): void {
+  for (;;) {
+    const voters = board.voters[partition]!;
+    const zones = board.zoneCount(voters);
+    if (zones === voters.length) return;
+    const crowded = board.leastNeeded(partition);
+    const others = voters.filter((node) => node !== crowded);
+    const to = board.next(partition, others);
+    if (to === crowded || board.zoneCount([...others, to]) <= zones) return;
+    board.replace(partition, crowded, to);
+    moved(partition, crowded, to);
+  }
+}
+
+/**
+ * Returns what to do so that `current` (node ids by partition) suits `input`: voters on nodes that are not listed are replaced,
+ * partitions with too few or too many voters get what is wanted, voters that share a zone without need are moved apart, nodes
+ * above their bound are relieved, and nodes far below their share filled. Nothing else moves.
+ */
+export function planMoves(current: readonly (readonly string[])[], input: PlacementInput): PlacementPlan {
+  assert(current.length === input.partitions, 'one entry per partition');
+  const board = new Board(input, current);
+  const listed = new Set(input.nodes.map(({ id }) => id));
+  const moves: VoterMove[] = [];
+  const stuck: StuckVoter[] = [];
+  const moved: Moved = (partition, from, to) =>
+    moves.push({ partition, from: board.id(from), to: board.id(to) });
+  for (const [partition, voters] of current.entries()) {
+    const gone = voters.filter((id) => !listed.has(id));
+    const resized = resize(board, partition, gone, input.replicationFactor);
+    moves.push(...resized.moves);
+    stuck.push(...resized.stuck);
+    spreadOverZones(board, partition, moved);
+  }
+  level(board, moved);
+  return { moves: composeMoves(moves), stuck };
+}
+
+/**
+ * Makes one move of those that follow each other: what goes to a node and on from there goes straight on, and what comes back to where it was
+ * does not move at all. Carried out one by one, a way and its way back would take turns for ever.
+ */
+export function composeMoves(moves: readonly VoterMove[]): VoterMove[] {
+  const composed: VoterMove[] = [];
+  const ends = new Map<string, number>();
+  for (const move of moves) {
+    const { partition, from, to } = move;
+    const at = from === null ? undefined : ends.get(`${partition} ${from}`);
+    if (at === undefined) {
+      if (to !== null) ends.set(`${partition} ${to}`, composed.length);
+      composed.push(move);
+      continue;
+    }
+    ends.delete(`${partition} ${from}`);
+    composed[at] = { partition, from: composed[at]!.from, to };
+    if (to !== null) ends.set(`${partition} ${to}`, at);
+  }
+  return composed.filter(({ from, to }) => from !== to);
+}
+
+/** Returns the nodes with more voters than the load bound allows: they alone have the zones that partitions need. */
+export function overfullNodes(
+  current: readonly (readonly string[])[],
+  input: PlacementInput,
+): OverfullNode[] {
+  const board = new Board(input, current);
+  return board.nodes
+    .map(({ id }, node) => ({ node: id, voters: board.load[node]!, bound: board.capacity[node]! }))
+    .filter(({ voters, bound }) => voters > bound);
+}

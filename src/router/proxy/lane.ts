@@ -1,0 +1,275 @@
+/**
+ * The router's way to one node: one stream, opened again whenever it ends, and the queue in front of it. It decides
+ * nothing: what a reply or a lost connection means for a request is the dispatcher's.
+ * INVARIANT: never more requests without an end mark than the node's welcome allows, abandoned ones included.
+ * INVARIANT: a request goes to no node that would pass over a part of it: count an increment of a sub-counter at home, tell more than a range.
+ * INVARIANT: a request is handed to a stream only after its welcome; what waits in the queue has not left this process.
+ */
+import type { Clock } from '../../common/clock.ts';
+import { assert, type ErrorCode, RingkeepError } from '../../common/errors.ts';
+import type { Log } from '../../common/log.ts';
+import { type ConnectionSignals, type Reconnecting, reconnecting } from '../../wire/dial/index.ts';
+import {
+  type Connector,
+  type Hello,
+  type Reply,
+  type Session,
+  sinceProtocol,
+  type Welcome,
+} from '../../wire/protocol/index.ts';
+import { type Forward, failureReply } from './forward.ts';
+
+/** Told what becomes of requests. */
+export interface LaneEvents {
+  /** A reply to a sent request; after the one with `end` the lane knows the request no more. */
+  replied(forward: Forward, reply: Reply): void;
+  /** All replies of one message have been told. */
+  repliesEnded(): void;
+  /** It was sent and its connection has ended. */
+  lost(forward: Forward): void;
+  /** It cannot be sent: its time is over, the transport refuses it, or the node would not know what it is. */
+  unsent(forward: Forward, reply: Reply): void;
+}
+
+interface LaneOptions {
+  readonly node: string;
+  readonly address: string;
+  readonly connector: Pick<Connector, 'openSession'>;
+  readonly hello: Hello;
+  readonly events: LaneEvents;
+  readonly log: Log;
+  readonly clock: Clock;
+}
+
+/** The way to one node. Starts to connect at once. */
+export class Lane {
+  readonly node: string;
+  readonly address: string;
+  readonly #options: LaneOptions;
+  readonly #connection: Reconnecting<Session>;
+  /** The welcomed stream. */
+  #stream: Session | null = null;
+  #credit = 0;
+  #protocol = 0;
+  #goneAway = false;
+  #nextId = 1;
+  #valueBytesMax = 0;
+  readonly #sent = new Map<number, Forward>();
+  #queue: Forward[] = [];
+  #head = 0;
+  #queued = 0;
+  /** Why the node cannot be reached; empty while it can. */
+  #trouble = 'not connected yet';
+  #stopped = false;
+
+  constructor(options: LaneOptions) {
+    this.#options = options;
+    this.node = options.node;
+    this.address = options.address;
+    this.#connection = reconnecting((signals) => this.#open(signals), undefined, options.clock);
+  }
+
+  /** Takes requests at present. */
+  get ready(): boolean {
+    return this.#stream !== null && !this.#goneAway;
+  }
+
+  /** Longest value that the node takes, as it said last; 0 before it has said so. */
+  get valueBytesMax(): number {
+    return this.#valueBytesMax;
+  }
+
+  get queued(): number {
+    return this.#queued;
+  }
+
+  get sent(): number {
+    return this.#sent.size;
+  }
+
+  /** Requests that wait for the node or are with it. */
+  get load(): number {
+    return this.#queued + this.#sent.size;
+  }
+
+  /** Why the node takes nothing; empty while `ready`. */
+  get trouble(): string {
+    return this.#goneAway ? 'it is stopping' : this.#trouble;
+  }
+
+  /** Appends a request to the queue. `pump` sends it. */
+  enqueue(forward: Forward): void {
+    forward.state = 'queued';
+    forward.node = this.node;
+    this.#queue.push(forward);
+    this.#queued += 1;
+  }
+
+  /** Sends from the queue what credit and connection allow; what has no time left ends here. */
+  pump(now: number): void {
+    const stream = this.#stream;
+    if (stream === null || this.#goneAway) return;
+    while (this.#head < this.#queue.length && this.#sent.size < this.#credit) {
+      const forward = this.#queue[this.#head]!;
+      if (forward.state === 'queued' && !this.#send(stream, forward, now)) return;
+      this.#head += 1;
+    }
+    if (this.#head === this.#queue.length && this.#head > 0) {
+      this.#queue = [];
+      this.#head = 0;
+    }
+  }
+
+  /** Takes the requests for which `moves` says so out of the queue. */
+  takeQueued(moves: (forward: Forward) => boolean): Forward[] {
+    const taken: Forward[] = [];
+    const kept: Forward[] = [];
+    for (let at = this.#head; at < this.#queue.length; at += 1) {
+      const forward = this.#queue[at]!;
+      if (forward.state !== 'queued') continue;
+      if (moves(forward)) taken.push(forward);
+      else kept.push(forward);
+    }
+    this.#queue = kept;
+    this.#head = 0;
+    this.#queued = kept.length;
+    return taken;
+  }
+
+  /** Tells that a queued request is done. Its place goes with the next `compact`. */
+  dropped(): void {
+    this.#queued -= 1;
+  }
+
+  /** Frees the places of requests that are done. */
+  compact(): void {
+    if (this.#queue.length - this.#head > this.#queued) this.takeQueued(() => false);
+  }
+
+  /** Tells the node that no answer to a sent request is wanted; its end mark still comes. */
+  cancel(forward: Forward): void {
+    this.#stream?.cancel(forward.request.id);
+  }
+
+  /** Allows more replies of a sent request. */
+  credit(forward: Forward, replies: number): void {
+    this.#stream?.credit(forward.request.id, replies);
+  }
+
+  /** Closes the connection for good. What was sent is lost; returns what was not. */
+  stop(): Forward[] {
+    const unsent = this.takeQueued(() => true);
+    this.#stopped = true;
+    this.#connection.stop();
+    this.#lose('the connection was closed');
+    return unsent;
+  }
+
+  /** Returns whether the request has left the queue. */
+  #send(stream: Session, forward: Forward, now: number): boolean {
+    const { request } = forward;
+    if (forward.deadline - now < 1) {
+      const text = `the time ran out before node ${this.node} took the request`;
+      return this.#reject(forward, 'DEADLINE_EXCEEDED', text);
+    }
+    if (this.#protocol < sinceProtocol(request)) {
+      // Another node that leads there later will know.
+      const text = `node ${this.node} speaks an earlier protocol, which has no such ${request.operation}`;
+      const { code, message } = new RingkeepError('UNAVAILABLE', text);
+      return this.#reject(forward, code, message);
+    }
+    const id = this.#nextId;
+    request.id = id;
+    request.timeLeftMs = Math.floor(forward.deadline - now);
+    try {
+      if (!stream.send(request)) return false;
+    } catch (error) {
+      if (!(error instanceof RingkeepError)) throw error;
+      return this.#reject(forward, error.code, error.message);
+    }
+    this.#nextId += 1;
+    this.#queued -= 1;
+    forward.state = 'sent';
+    forward.attempts += 1;
+    this.#sent.set(id, forward);
+    if (forward.credits > 0) stream.credit(id, forward.credits);
+    return true;
+  }
+
+  #reject(forward: Forward, code: ErrorCode, text: string): true {
+    this.#queued -= 1;
+    this.#options.events.unsent(forward, failureReply(code, 'not_applied', text));
+    return true;
+  }
+
+  #open(signals: ConnectionSignals): Session {
+    const { connector, hello, log } = this.#options;
+    const stream: Session = connector.openSession(this.address, hello, {
+      onWelcome: (welcome) => {
+        signals.up();
+        this.#welcomed(stream, welcome);
+      },
+      onReplies: (replies) => this.#replied(replies),
+      onGoaway: () => {
+        this.#goneAway = true;
+        log.info('node_going_away', { node: this.node });
+        this.#closeWhenIdle();
+      },
+      onEnd: (error) => {
+        this.#ended(error);
+        signals.down();
+      },
+    });
+    return stream;
+  }
+
+  #welcomed(stream: Session, welcome: Welcome): void {
+    this.#stream = stream;
+    this.#protocol = welcome.protocol;
+    this.#credit = welcome.maxInFlight;
+    this.#valueBytesMax = welcome.valueBytesMax;
+    this.#goneAway = false;
+    this.#trouble = '';
+    this.#options.log.info('node_connected', { node: this.node, address: this.address });
+    this.pump(this.#options.clock.now());
+  }
+
+  #replied(replies: Reply[]): void {
+    const { events } = this.#options;
+    for (const reply of replies) {
+      const forward = this.#sent.get(reply.id);
+      if (forward === undefined) continue;
+      if (reply.end) this.#sent.delete(reply.id);
+      events.replied(forward, reply);
+    }
+    this.pump(this.#options.clock.now());
+    this.#closeWhenIdle();
+    events.repliesEnded();
+  }
+
+  #closeWhenIdle(): void {
+    if (this.#goneAway && this.#sent.size === 0) this.#stream?.close();
+  }
+
+  #ended(error: RingkeepError): void {
+    if (this.#stopped) return;
+    // Every attempt ends while a node is down: one line per change of the reason.
+    if (this.#trouble !== error.code) {
+      this.#options.log.warn('node_disconnected', { node: this.node, address: this.address, error });
+    }
+    this.#lose(error.code);
+  }
+
+  #lose(trouble: string): void {
+    this.#trouble = trouble;
+    this.#stream = null;
+    this.#goneAway = false;
+    const lost = [...this.#sent.values()];
+    this.#sent.clear();
+    for (const forward of lost) {
+      assert(forward.state !== 'queued', 'a request is queued or sent, not both');
+      this.#options.events.lost(forward);
+    }
+    this.#options.events.repliesEnded();
+  }
+}

@@ -1,0 +1,354 @@
+/**
+ * Keeps the books of clients' requests in a router: admits each within the bounds (G9), and sees to its one last reply.
+ * The way to a node and back is `dispatcher.ts`.
+ * INVARIANT: every request gets exactly one reply with `end`, unless its stream has ended.
+ * INVARIANT: requests and their bytes count against the bounds until no node can still answer them.
+ */
+import { every, systemClock } from '../../common/clock.ts';
+import { RingkeepError } from '../../common/errors.ts';
+import { partitionOf } from '../../common/hash.ts';
+import { CLIENT_ID_BYTES, REQUEST_TIMEOUT_MS, REQUEST_TIMEOUT_MS_MAX } from '../../common/limits.ts';
+import type { Topology } from '../../common/topology.ts';
+import {
+  heldBytes,
+  type KeyValueHandler,
+  type Peer,
+  type Reply,
+  type Request,
+  type SessionConnection,
+  type SessionSink,
+} from '../../wire/protocol/index.ts';
+import { Dispatcher } from './dispatcher.ts';
+import {
+  type Forward,
+  type ForwardOwner,
+  failureReply,
+  isWrite,
+  overloadedReply,
+  stoppingReply,
+} from './forward.ts';
+import { PROXY_LIMITS, type ProxyOptions, type ProxySettings, type ProxyStats } from './options.ts';
+import { type Bound, RequestCounters } from './request-counters.ts';
+import { Flight, SingleFlight, sharedKey, sharedRequest } from './single-flight.ts';
+
+/** Period of the sweep that expires and repeats, ms. No request has a timer of its own. */
+const SWEEP_MS = 20;
+const NOT_READY_RETRY_MS = 200;
+/** An unsent request is answered this long before its deadline, or a tenth of its time, so that the reason arrives. */
+const REPLY_MARGIN_MS = 50;
+/** Fixed cost of a request in memory, beside keys and values. */
+const REQUEST_BYTES = 256;
+
+/** A client's stream; a unary call is a stream of one request. */
+class ClientStream implements ForwardOwner {
+  /** Exactly the requests that still need their reply with `end`, by the client's ids. */
+  readonly open = new Map<number, Forward>();
+  readonly #connection: SessionConnection;
+  readonly #wantFlush: () => void;
+  /** Of the present event: they leave together. */
+  #replies: Reply[] = [];
+
+  constructor(connection: SessionConnection, wantFlush: () => void) {
+    this.#connection = connection;
+    this.#wantFlush = wantFlush;
+  }
+
+  answer(forward: Forward, reply: Reply): void {
+    reply.id = forward.ownId;
+    if (reply.end) this.open.delete(forward.ownId);
+    this.queue(reply);
+  }
+
+  replaced(again: Forward): void {
+    this.open.set(again.ownId, again);
+  }
+
+  /** Adds a reply that already carries the client's id. */
+  queue(reply: Reply): void {
+    if (this.#replies.length === 0) this.#wantFlush();
+    this.#replies.push(reply);
+  }
+
+  flush(): void {
+    const replies = this.#replies;
+    this.#replies = [];
+    this.#connection.reply(replies);
+  }
+}
+
+/** The key-value service of a router. Until it has a topology, streams are refused with NOT_READY. */
+export class RequestProxy implements KeyValueHandler {
+  readonly counters = new RequestCounters();
+  readonly #options: ProxySettings;
+  readonly #dispatcher: Dispatcher;
+  readonly #streams = new Set<ClientStream>();
+  #answering: ClientStream[] = [];
+  readonly #singleFlight = new SingleFlight();
+  /** Gets that go for several clients. */
+  readonly #flights = new Set<Forward>();
+  /** What counts against the bounds. */
+  readonly #used = { requests: 0, requestBytes: 0 };
+  readonly #stopSweep: () => void;
+  #stopped = false;
+  #takesWatches = true;
+
+  constructor(options: ProxyOptions) {
+    const { clock = systemClock } = options;
+    this.#options = { ...options, clock, limits: { ...PROXY_LIMITS, ...options.limits } };
+    this.#dispatcher = new Dispatcher(this.#options, this.counters, {
+      list: () => [[...this.#flights], ...[...this.#streams].map(({ open }) => open.values())],
+      finish: (forward, reply) => this.#finish(forward, reply),
+      answer: (forward, reply) => this.#answer(forward, reply),
+      endFlight: (forward) => this.#endFlight(forward),
+      replace: (forward, again) => this.#replace(forward, again),
+      flush: () => this.#flush(),
+    });
+    this.#stopSweep = every(clock, SWEEP_MS, () => this.#dispatcher.sweep(clock.now()));
+  }
+
+  stats(): ProxyStats {
+    return { sessions: this.#streams.size, ...this.#used, ...this.#dispatcher.stats() };
+  }
+
+  get valueBytesMax(): number {
+    return this.#dispatcher.valueBytesMax;
+  }
+
+  applyTopology(topology: Topology): void {
+    this.#dispatcher.applyTopology(topology);
+  }
+
+  /** The router is about to stop: nobody waits for news here any more. */
+  endWatches(): void {
+    this.#takesWatches = false;
+    for (const forward of [...this.#streams].flatMap(({ open }) => [...open.values()])) {
+      if (forward.request.operation !== 'watch') continue;
+      if (forward.state === 'sent')
+        this.#dispatcher.giveUp(forward, 'SHUTTING_DOWN', 'the router is stopping');
+      else this.#dispatcher.withdraw(forward, stoppingReply());
+    }
+    this.#flush();
+  }
+
+  /** Ends every connection to nodes and answers every request. */
+  stop(): void {
+    if (this.#stopped) return;
+    this.#stopped = true;
+    this.#stopSweep();
+    this.#dispatcher.stop();
+    for (const stream of this.#streams) {
+      for (const forward of [...stream.open.values()]) this.#finish(forward, stoppingReply());
+    }
+    this.#flush();
+  }
+
+  /** @throws RingkeepError NOT_READY before the cluster is formed: without partitions there is nothing to route by */
+  onSession(peer: Peer, connection: SessionConnection): SessionSink {
+    if (this.#dispatcher.partitions === 0) {
+      const text = `the cluster is not formed yet; waiting for ${this.#options.waitingFor()}`;
+      throw new RingkeepError('NOT_READY', text, 'not_applied', { retryAfterMs: NOT_READY_RETRY_MS });
+    }
+    const { clock } = this.#options;
+    const stream: ClientStream = new ClientStream(connection, () => this.#answering.push(stream));
+    this.#streams.add(stream);
+    return {
+      onRequests: (requests) => {
+        const now = clock.now();
+        for (const request of requests) {
+          if (request.clientId.length === 0) request.clientId = peer.hello.clientId;
+          this.#admit(stream, request, now);
+        }
+        this.#dispatcher.flush(now);
+      },
+      onCancels: (ids) => {
+        for (const id of ids) {
+          const forward = stream.open.get(id);
+          if (forward !== undefined) this.#dispatcher.cancel(forward, 'cancelled by the caller');
+        }
+        this.#dispatcher.flush(clock.now());
+      },
+      onCredits: (credits) => {
+        for (const { id, replies } of credits) {
+          const forward = stream.open.get(id);
+          if (forward !== undefined) this.#dispatcher.credit(forward, replies);
+        }
+      },
+      onEnd: () => {
+        this.#streams.delete(stream);
+        for (const forward of stream.open.values()) {
+          forward.owner = null;
+          this.#dispatcher.cancel(forward, 'the caller has gone');
+        }
+        stream.open.clear();
+      },
+    };
+  }
+
+  #admit(stream: ClientStream, request: Request, now: number): void {
+    // Of routers alone.
+    request.sharedReads = 0;
+    if (!isOfSub(request)) request.saltIn = 0;
+    const { partitions } = this.#dispatcher;
+    const invalid = checkForwarded(request, partitions);
+    if (invalid !== '')
+      return this.#refuse(stream, request, failureReply('INVALID_ARGUMENT', 'not_applied', invalid));
+    if (request.watch && !this.#takesWatches) return this.#refuse(stream, request, stoppingReply());
+    const forward = createForward(stream, request, partitionFor(request, partitions), now);
+    const bound = this.#exceededBound(forward);
+    if (bound !== null)
+      return this.#refuse(stream, request, overloadedReply(this.counters, bound, 'the router'));
+    stream.open.set(forward.ownId, forward);
+    this.#charge(forward);
+    const { beside = 0 } = request;
+    request.beside = 0;
+    if (request.get && this.#joins(forward, beside === 0 ? undefined : stream.open.get(beside))) return;
+    this.#dispatcher.dispatch(forward);
+  }
+
+  #exceededBound({ bytes }: Forward): Bound | null {
+    const { requestsMax, requestBytesMax } = this.#options.limits;
+    if (this.#used.requests >= requestsMax) return 'requests';
+    return this.#used.requestBytes + bytes > requestBytesMax ? 'bytes' : null;
+  }
+
+  #charge({ bytes }: Forward): void {
+    this.#used.requests += 1;
+    this.#used.requestBytes += bytes;
+  }
+
+  #refuse(stream: ClientStream, request: Request, reply: Reply): void {
+    reply.id = request.id;
+    this.#count(request.operation, reply);
+    stream.queue(reply);
+  }
+
+  #finish(forward: Forward, reply: Reply): void {
+    this.#answer(forward, reply);
+    forward.state = 'done';
+    this.#used.requests -= 1;
+    this.#used.requestBytes -= forward.bytes;
+    if (forward.sharedKey !== null) this.#endFlight(forward);
+  }
+
+  #answer(forward: Forward, reply: Reply): void {
+    const { owner } = forward;
+    if (owner === null) return;
+    forward.owner = null;
+    if (!this.#flights.has(forward)) this.#count(forward.request.operation, reply);
+    owner.answer(forward, reply);
+  }
+
+  #count(operation: Request['operation'], { failure }: Reply): void {
+    if (failure) this.counters.failed(operation, failure.code);
+    else this.counters.succeeded[operation] += 1;
+  }
+
+  #flush(): void {
+    if (this.#answering.length === 0) return;
+    const streams = this.#answering;
+    this.#answering = [];
+    for (const stream of streams) stream.flush();
+  }
+
+  // ------------------------------------------------------------ gets of one key, see single-flight.ts
+
+  /** Returns whether a get waits for others of its key. `hedged`: the request of which it is a second attempt. */
+  #joins(forward: Forward, hedged: Forward | undefined): boolean {
+    forward.sharedKey = sharedKey(forward.request);
+    if (forward.sharedKey === null) return false;
+    if (hedged?.sharedKey !== forward.sharedKey) return this.#singleFlight.join(forward);
+    // It goes by itself, elsewhere than the first attempt, and nobody waits for the end of that one any more.
+    const slow = hedged.flight?.forward ?? hedged;
+    forward.avoids = slow.node;
+    this.#sendWaiters(slow);
+    return false;
+  }
+
+  /** A get has ended, or is given up. Whoever calls has the lanes pumped, or the next sweep has. */
+  #endFlight(forward: Forward): void {
+    this.#flights.delete(forward);
+    this.#sendWaiters(forward);
+  }
+
+  /** Sends the gets that wait for the end of one of the same key. */
+  #sendWaiters(forward: Forward): void {
+    const waiters = this.#stopped ? [] : this.#singleFlight.ended(forward);
+    const [first] = waiters;
+    if (first === undefined) return;
+    if (waiters.length === 1) {
+      first.active = true;
+      return this.#dispatcher.dispatch(first);
+    }
+    const now = this.#options.clock.now();
+    const shared = createForward(null, sharedRequest(waiters, now), first.partition, now);
+    shared.owner = new Flight(shared, waiters, (waiter, reply) => this.#finish(waiter, reply));
+    this.counters.sharedReads += waiters.length - 1;
+    this.#charge(shared);
+    this.#flights.add(shared);
+    this.#dispatcher.dispatch(shared);
+  }
+
+  #replace(forward: Forward, again: Forward): void {
+    this.#charge(again);
+    forward.owner?.replaced(again);
+    if (this.#flights.delete(forward)) this.#flights.add(again);
+    forward.owner = null;
+    forward.active = false;
+  }
+}
+
+/** Returns what is wrong with a request as far as forwarding it goes; empty when nothing is. */
+export function checkForwarded(request: Request, partitions: number): string {
+  if ((request.operation as string | undefined) === undefined) return 'a request without an operation';
+  if (request.operation === 'scan' || request.operation === 'watch') {
+    const range = request.scan ?? request.watch;
+    return range && range.partition < partitions
+      ? ''
+      : `a ${request.operation} names a partition below ${partitions}`;
+  }
+  if (isOfSub(request) && request.saltIn! > partitions) return `there is no partition ${request.saltIn! - 1}`;
+  const anonymous = request.clientId.length !== CLIENT_ID_BYTES && isWrite(request);
+  return anonymous ? `a write needs a client id of ${CLIENT_ID_BYTES} bytes` : '';
+}
+
+/** Creates the forward of a request that came at `now`. */
+export function createForward(
+  owner: ForwardOwner | null,
+  request: Request,
+  partition: number,
+  now: number,
+): Forward {
+  const asked = request.timeLeftMs > 0 ? request.timeLeftMs : REQUEST_TIMEOUT_MS;
+  const timeMs = Math.min(asked, REQUEST_TIMEOUT_MS_MAX);
+  return {
+    owner,
+    ownId: request.id,
+    request,
+    partition,
+    bytes: REQUEST_BYTES + heldBytes(request),
+    deadline: now + timeMs,
+    heldUntil: now + timeMs - Math.min(REPLY_MARGIN_MS, timeMs / 10),
+    state: 'held',
+    node: '',
+    epoch: 0,
+    attempts: 0,
+    credits: 0,
+    sharedKey: null,
+    active: false,
+    flight: null,
+    avoids: '',
+    detached: false,
+  };
+}
+
+/** Whether a request is an increment of a sub-counter, which its client has pinned there. */
+function isOfSub({ operation, saltSet, saltIn }: Request): boolean {
+  return operation === 'increment' && Boolean(saltSet) && Boolean(saltIn);
+}
+
+/** Returns the partition that a request is for. */
+function partitionFor(request: Request, partitions: number): number {
+  const range = request.scan ?? request.watch;
+  if (range) return range.partition;
+  return isOfSub(request) ? request.saltIn! - 1 : partitionOf(request.key, partitions);
+}
