@@ -2,7 +2,7 @@
 import type { Bench } from 'tinybench';
 import { crc32c } from '#src/common/crc32c.ts';
 import { encodeEntry } from '#src/node/core/entry.ts';
-import { methods } from '#src/wire/codecs/schema.ts';
+import { methods } from '#src/wire/codecs/services.ts';
 import type { Reply } from '#src/wire/protocol/messages.ts';
 import type { PeerMessage } from '#src/wire/protocol/peer-messages.ts';
 import { BATCH, batchOf, keyOf, putRequest, VALUE } from './samples.ts';

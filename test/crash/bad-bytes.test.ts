@@ -5,7 +5,7 @@
 import { randomBytes } from 'node:crypto';
 import { expect, it } from 'vitest';
 import { connect } from '../../src/client/index.ts';
-import { hotCodecs, methods } from '../../src/wire/codecs/schema.ts';
+import { hotCodecs, methods } from '../../src/wire/codecs/services.ts';
 import { makeHello } from '../../src/wire/protocol/handshake.ts';
 import {
   BrokenClient,

@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { RingkeepError } from '../../src/common/errors.ts';
 import * as limits from '../../src/common/limits.ts';
-import { hotCodecs } from '../../src/wire/codecs/schema.ts';
+import { hotCodecs } from '../../src/wire/codecs/services.ts';
 import type { BatchItem, Hello, Reply, Request } from '../../src/wire/protocol/messages.ts';
 import { LINEARIZABLE_GET } from '../../src/wire/protocol/reads.ts';
 import { runCommand } from '../support/command.ts';

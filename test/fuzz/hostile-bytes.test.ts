@@ -4,7 +4,7 @@ import { CODEC_TAGS, decodeValue } from '../../src/client/codec.ts';
 import { Session } from '../../src/client/session.ts';
 import { positionsOf } from '../../src/client/watch-position.ts';
 import { toJson } from '../../src/common/text.ts';
-import { methods } from '../../src/wire/codecs/schema.ts';
+import { methods } from '../../src/wire/codecs/services.ts';
 
 it('a message that ends early is malformed, whichever codec reads it', () => {
   for (const { requestDeserialize, responseDeserialize } of Object.values(methods)) {

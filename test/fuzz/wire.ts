@@ -6,7 +6,7 @@ import { RingkeepError } from '../../src/common/errors.ts';
 import { decodeEntry, encodeEntry, UnknownEntryError } from '../../src/node/core/entry.ts';
 import { checkClient, checkRequest, handleOf, partitionFor } from '../../src/node/core/requests.ts';
 import { checkForwarded } from '../../src/router/forward.ts';
-import { failureCodec, hotCodecs, services } from '../../src/wire/codecs/schema.ts';
+import { failureCodec, hotCodecs, services } from '../../src/wire/codecs/services.ts';
 import { fromFailure } from '../../src/wire/protocol/failure.ts';
 import { answerHello, makeHello } from '../../src/wire/protocol/handshake.ts';
 import type { Hello, Request } from '../../src/wire/protocol/messages.ts';

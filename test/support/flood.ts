@@ -10,7 +10,7 @@ import { connect as connectHttp2 } from 'node:http2';
 import { setPriority } from 'node:os';
 import { Client, credentials } from '@grpc/grpc-js';
 import { partitionOf } from '../../src/common/hash.ts';
-import { methods } from '../../src/wire/codecs/schema.ts';
+import { methods } from '../../src/wire/codecs/services.ts';
 import { makeHello } from '../../src/wire/protocol/handshake.ts';
 import type { ClientMessage, Request, ServerMessage } from '../../src/wire/protocol/messages.ts';
 import { LINEARIZABLE_GET } from '../../src/wire/protocol/reads.ts';

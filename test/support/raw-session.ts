@@ -4,7 +4,7 @@
  */
 import { Client, type ClientDuplexStream, credentials } from '@grpc/grpc-js';
 import { MESSAGE_BYTES_MAX } from '../../src/common/limits.ts';
-import { methods } from '../../src/wire/codecs/schema.ts';
+import { methods } from '../../src/wire/codecs/services.ts';
 import { makeHello } from '../../src/wire/protocol/handshake.ts';
 import type { ClientMessage, Reply, Request, ServerMessage } from '../../src/wire/protocol/messages.ts';
 

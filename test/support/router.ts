@@ -10,7 +10,7 @@ import { NO_DETAILS } from '../../src/wire/protocol/failure.ts';
 import type { Failure, Reply, Request } from '../../src/wire/protocol/messages.ts';
 import { LINEARIZABLE_GET } from '../../src/wire/protocol/reads.ts';
 import type { WireServer } from '../../src/wire/server/server.ts';
-import type { StreamLimits } from '../../src/wire/server/server-stream.ts';
+import type { StreamLimits } from '../../src/wire/server/streams.ts';
 import {
   listen,
   openClient,

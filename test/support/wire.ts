@@ -13,7 +13,7 @@ import type {
 import { makeHello } from '../../src/wire/protocol/handshake.ts';
 import type { Credit, Hello, Reply, Request, Welcome } from '../../src/wire/protocol/messages.ts';
 import { createServer, type WireServer } from '../../src/wire/server/server.ts';
-import type { StreamLimits } from '../../src/wire/server/server-stream.ts';
+import type { StreamLimits } from '../../src/wire/server/streams.ts';
 
 const EMPTY = new Uint8Array(0);
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { MESSAGE_ITEMS_MAX } from '../../common/limits.ts';
 import { ProtoWriter } from './protobuf.ts';
-import { hotCodecs } from './schema.ts';
+import { hotCodecs } from './services.ts';
 
 describe('items of batches', () => {
   it('are bounded over a whole message, also those that a later batch of a request replaces', () => {

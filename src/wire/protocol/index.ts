@@ -5,7 +5,7 @@ export * from './contract.ts';
 export * from './failure.ts';
 export * from './handshake.ts';
 export * from './held-bytes.ts';
-export * from './hot.ts';
+export * from './hot-totals.ts';
 export * from './messages.ts';
 export * from './peer-messages.ts';
 export * from './read-view-id.ts';

@@ -33,7 +33,7 @@ import {
   overloaded,
   ServerStream,
   type StreamHost,
-} from './server-stream.ts';
+} from './streams.ts';
 
 function sizeOfTopology(topology: Topology): number {
   let size = 104 + 3 * topology.clusterId.length;

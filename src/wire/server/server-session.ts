@@ -32,7 +32,7 @@ import {
   sizeOfRequest,
   toFailure,
 } from '../protocol/index.ts';
-import type { Share } from './fair-share.ts';
+import type { Share } from './admission.ts';
 import { gateOf, type ReadGate } from './read-gate.ts';
 import { ReplyRoom } from './reply-room.ts';
 import {
@@ -43,7 +43,7 @@ import {
   overloaded,
   ServerStream,
   type StreamHost,
-} from './server-stream.ts';
+} from './streams.ts';
 import { SessionRequests } from './session-requests.ts';
 
 type Item = Reply | { readonly goaway: true };

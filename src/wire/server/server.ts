@@ -58,16 +58,16 @@ import {
   type UnaryRequest,
   type Value,
 } from '../protocol/index.ts';
-import { FairShares } from './fair-share.ts';
+import { FairShares } from './admission.ts';
 import { readGates } from './read-gate.ts';
 import { serveAttach, serveSubscribe, serveWatch } from './server-pushes.ts';
 import { SessionCall } from './server-session.ts';
-import { overloaded, type StreamHost, type StreamLimits } from './server-stream.ts';
-import { ClientIdPool, serveAdmin, serveUnary, toStatus, type UnaryKind } from './server-unary.ts';
+import { overloaded, type StreamHost, type StreamLimits } from './streams.ts';
+import { ClientIdPool, serveAdmin, serveUnary, toStatus, type UnaryKind } from './unary.ts';
 import { StandardServices } from './standard-services.ts';
 import { UnaryReplies } from './unary-replies.ts';
 
-export type { StreamLimits } from './server-stream.ts';
+export type { StreamLimits } from './streams.ts';
 
 export interface ServerOptions {
   /** HOST:PORT; port 0 takes a free one. */

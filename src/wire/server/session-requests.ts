@@ -15,7 +15,7 @@ import {
   sizeOfReply,
   sizeOfRequest,
 } from '../protocol/index.ts';
-import { type Share, type Ticket, unitsOf } from './fair-share.ts';
+import { type Share, type Ticket, unitsOf } from './admission.ts';
 import type { ReplyRoom } from './reply-room.ts';
 
 interface Waiting {

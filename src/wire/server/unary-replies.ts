@@ -6,8 +6,8 @@
  */
 import type { ServerUnaryCall, sendUnaryData } from '@grpc/grpc-js';
 import { toFailure } from '../protocol/index.ts';
-import { overloaded, type StreamHost } from './server-stream.ts';
-import { toStatus } from './server-unary.ts';
+import { overloaded, type StreamHost } from './streams.ts';
+import { toStatus } from './unary.ts';
 
 export class UnaryReplies {
   readonly #host: StreamHost;

@@ -19,7 +19,7 @@ import {
   toFailure,
   type Welcome,
 } from '../protocol/index.ts';
-import type { FairShares } from './fair-share.ts';
+import type { FairShares } from './admission.ts';
 
 /** What a server's streams may use; the defaults are those of limits.ts. */
 export interface StreamLimits {

@@ -5,7 +5,7 @@ import { PROTO_PATH, packageDefinition } from '../server/standard-services.ts';
 import { readWelcome, writeHello } from './handshake-codec.ts';
 import { PARSED_SCHEMA } from './parsed-schema.ts';
 import type { GenericCodec } from './request-codec.ts';
-import { messageCodec, service } from './schema-codec.ts';
+import { messageCodec, service } from './library-codec.ts';
 
 const file = protobuf.loadSync(PROTO_PATH).resolveAll().lookup('ringkeep.v1') as protobuf.Namespace;
 const loaded = packageDefinition();

@@ -3,7 +3,7 @@ import { Client, credentials, Metadata, type ServiceError, status as Status } fr
 import { afterEach, describe, expect, it } from 'vitest';
 import { listen, putRequest, receiptReply, recorder, until, valueReply } from '../../../test/support/wire.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { failureCodec, type Method, methods } from '../codecs/schema.ts';
+import { failureCodec, type Method, methods } from '../codecs/services.ts';
 import { FAILURE_TRAILER } from '../dial/channel.ts';
 import { grpcConnector } from '../dial/connections.ts';
 import type { PartitionScrub } from '../protocol/admin-messages.ts';
@@ -11,7 +11,7 @@ import { fromFailure, toFailure } from '../protocol/failure.ts';
 import { makeHello } from '../protocol/handshake.ts';
 import type { Hello, Reply, Request } from '../protocol/messages.ts';
 import { LINEARIZABLE_GET } from '../protocol/reads.ts';
-import { ClientIdPool, completeRequest } from './server-unary.ts';
+import { ClientIdPool, completeRequest } from './unary.ts';
 
 const cleanups: (() => unknown)[] = [];
 afterEach(async () => {

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { RingkeepError } from '../../common/errors.ts';
 import type { HotReply } from './admin-messages.ts';
-import { askHot, hotFigures, hotJson, mergeHot } from './hot.ts';
+import { askHot, hotFigures, hotJson, mergeHot } from './hot-totals.ts';
 
 /** What a node tells: keys of partition 1 with reads and writes. */
 function told(keys: Readonly<Record<string, readonly [number, number]>>): HotReply {

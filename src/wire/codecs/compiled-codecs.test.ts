@@ -15,7 +15,7 @@ import type { PeerBatch } from '../protocol/peer-messages.ts';
 import { sizeOfPeerMessage, sizeOfReply, sizeOfRequest } from '../protocol/sizes.ts';
 import { EMPTY_BYTES, ProtoReader, ProtoWriter } from './protobuf.ts';
 import type { GenericCodec } from './request-codec.ts';
-import { hotCodecs, schemaCodecs } from './schema.ts';
+import { hotCodecs, schemaCodecs } from './services.ts';
 
 const hello = fc.constantFrom(null, {
   protocolMin: 1,

@@ -15,7 +15,7 @@ import { RingkeepError } from '../../common/errors.ts';
 import type { KeyValueHandler } from '../protocol/contract.ts';
 import type { Hello } from '../protocol/messages.ts';
 import type { WireServer } from './server.ts';
-import type { StreamLimits } from './server-stream.ts';
+import type { StreamLimits } from './streams.ts';
 
 const cleanups: (() => unknown)[] = [];
 afterEach(async () => {
@@ -162,7 +162,7 @@ describe('Session', () => {
   it('ends a stream that says no hello in time', async () => {
     const server = await serve(recorder(), { limits: { helloTimeoutMs: 30 } });
     const { Channel } = await import('../dial/channel.ts');
-    const { methods } = await import('../codecs/schema.ts');
+    const { methods } = await import('../codecs/services.ts');
     const channel = new Channel(server.address);
     cleanups.push(() => channel.close());
     let code: string | undefined;
@@ -295,7 +295,7 @@ describe('flow control of a session', () => {
 /** A client on bare HTTP/2 that sends requests and never reads a reply. */
 async function openStalledSession(address: string) {
   const { connect: connectHttp2 } = await import('node:http2');
-  const { methods } = await import('../codecs/schema.ts');
+  const { methods } = await import('../codecs/services.ts');
   const { makeHello } = await import('../protocol/handshake.ts');
   const session = connectHttp2(`http://${address}`, { settings: { initialWindowSize: 128 * 1024 } });
   session.on('error', () => {});

@@ -39,7 +39,7 @@ import { peerBatchCodec } from './peer-codec.ts';
 import { tooMany } from './protobuf.ts';
 import { receiptCodec, serverMessageCodec } from './reply-codec.ts';
 import { clientMessageCodec, type GenericCodec, unaryRequestCodec } from './request-codec.ts';
-import { messageCodec, service } from './schema-codec.ts';
+import { messageCodec, service } from './library-codec.ts';
 
 function lazy<T>(make: () => T): () => T {
   let made: T | undefined;

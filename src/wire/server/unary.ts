@@ -27,7 +27,7 @@ import {
   toFailure,
   type UnaryRequest,
 } from '../protocol/index.ts';
-import { orRefuse, type StreamHost } from './server-stream.ts';
+import { orRefuse, type StreamHost } from './streams.ts';
 
 const STATUSES: Record<ErrorCode, Status> = {
   INVALID_ARGUMENT: Status.INVALID_ARGUMENT,
