@@ -1,18 +1,36 @@
-/** Writes src/wire/codecs/parsed-schema.ts from proto/ringkeep.proto. Run it after a change of the schema; a test compares the two. */
-import { writeFileSync } from 'node:fs';
+/**
+ * Compiles proto/ringkeep.proto to the three files below. Run it after a change of the schema; with --check it only fails where
+ * one of them is out of date, which a test does.
+ * Ahead of time, and not when a process starts: a short command pays nothing for it, a bundler sees plain code, and the data path
+ * runs where Node makes no code from strings.
+ */
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import protobuf from 'protobufjs';
+import { codecsOf } from './schema/codecs.mjs';
+import { typesOf } from './schema/types.mjs';
 
 const ROOT = join(import.meta.dirname, '..');
-const { nested } = protobuf.loadSync(join(ROOT, 'proto/ringkeep.proto')).lookup('ringkeep.v1').toJSON();
-const lines = Object.entries(nested).map(([name, parsed]) => `  ${name}: '${JSON.stringify(parsed)}',`);
-writeFileSync(
-  join(ROOT, 'src/wire/codecs/parsed-schema.ts'),
-  `/** proto/ringkeep.proto in the JSON of protobufjs. Do not edit: \`node scripts/make-schema.mjs\` writes it. */
+const HEAD = '/** @generated from proto/ringkeep.proto by `node scripts/make-schema.mjs`. Do not edit. */';
+const source = readFileSync(join(ROOT, 'proto/ringkeep.proto'), 'utf8');
+const schema = protobuf.parse(source).root.resolveAll().lookup('ringkeep.v1');
 
-/** Messages, enums and services by name. As text, which costs nothing until it is used. */
-export const PARSED_SCHEMA: Readonly<Record<string, string>> = {
-${lines.join('\n')}
+const files = {
+  'src/wire/protocol/messages.ts': typesOf(schema, source),
+  'src/wire/codecs/compiled-codecs.ts': codecsOf(schema),
+  'src/wire/codecs/parsed-schema.ts': [
+    '/** Messages, enums and services by name, in the JSON of protobufjs. As text, which costs nothing until it is used. */',
+    'export const PARSED_SCHEMA: Readonly<Record<string, string>> = {',
+    schema.nestedArray.map((item) => `  ${item.name}: '${JSON.stringify(item.toJSON())}',`),
+    '};',
+  ],
 };
-`,
-);
+
+for (const [file, lines] of Object.entries(files)) {
+  const text = [HEAD, lines, ''].flat(Number.POSITIVE_INFINITY).join('\n');
+  if (!process.argv.includes('--check')) writeFileSync(join(ROOT, file), text);
+  else if (readFileSync(join(ROOT, file), 'utf8') !== text) {
+    console.error(`${file} is out of date: run \`node scripts/make-schema.mjs\``);
+    process.exitCode = 1;
+  }
+}

@@ -3,8 +3,7 @@ import type { Bench } from 'tinybench';
 import { crc32c } from '#src/common/crc32c.ts';
 import { encodeEntry } from '#src/node/core/entry.ts';
 import { methods } from '#src/wire/codecs/services.ts';
-import type { Reply } from '#src/wire/protocol/messages.ts';
-import type { PeerMessage } from '#src/wire/protocol/peer-messages.ts';
+import type { PeerMessage, Reply } from '#src/wire/protocol/messages.ts';
 import { BATCH, batchOf, keyOf, putRequest, VALUE } from './samples.ts';
 
 const FROM = 'n1.24ad3d409ec9c2c2.1.bd5e5effce0edfc8';

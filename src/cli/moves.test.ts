@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { listen } from '../../test/support/wire.ts';
 import { MOVE_SETTINGS } from '../common/topology.ts';
-import type { MovesReply, MovesRequest } from '../wire/protocol/admin-messages.ts';
+import type { MovesReply, MovesRequest } from '../wire/protocol/messages.ts';
 import { drained, drainedText } from './members.ts';
 import { askMoves, moveAll } from './moves.ts';
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { PartitionScrub, ScrubState } from '../wire/protocol/admin-messages.ts';
+import type { PartitionScrub, ScrubState } from '../wire/protocol/messages.ts';
 import { blankScrub } from '../wire/protocol/scrub.ts';
 import { isOver, scrubStatus, scrubText, showScrubs } from './scrub.ts';
 

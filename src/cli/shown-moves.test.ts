@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { MOVE_SETTINGS } from '../common/topology.ts';
-import type { Move, MovesReply } from '../wire/protocol/admin-messages.ts';
+import type { Move, MovesReply } from '../wire/protocol/messages.ts';
 import {
   endText,
   estimateSeconds,

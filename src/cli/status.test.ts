@@ -1,8 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { formatBytes } from '../common/report/format.ts';
 import { storageFigures } from '../node/storage-figures.ts';
-import type { StatusReply } from '../wire/protocol/admin-messages.ts';
-import type { ReplicaReport } from '../wire/protocol/messages.ts';
+import type { ReplicaReport, StatusReply } from '../wire/protocol/messages.ts';
 import { protocolText, showStatus, storageCells, storageIn } from './status.ts';
 
 function report(partition: number, replica: string, commitIndex: number): ReplicaReport {

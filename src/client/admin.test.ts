@@ -10,8 +10,7 @@ import {
 } from '../../test/support/client-network.ts';
 import { RingkeepError } from '../common/errors.ts';
 import { partitionOf } from '../common/hash.ts';
-import type { HotReply, StatusReply } from '../wire/protocol/admin-messages.ts';
-import type { Receipt, Reply, Request } from '../wire/protocol/messages.ts';
+import type { HotReply, Receipt, Reply, Request, StatusReply } from '../wire/protocol/messages.ts';
 import { type AdminTransport, ClientAdmin, type SaltOptions } from './admin.ts';
 
 const NOTHING: HotReply = {

@@ -2,8 +2,8 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { until as untilIn } from '../../test/support/wire.ts';
 import { RingkeepError } from '../common/errors.ts';
 import type { NodeRecord, PartitionRecord, Topology } from '../common/topology.ts';
-import type { PartitionScrub, ScrubReply } from '../wire/protocol/admin-messages.ts';
-import type { ScrubOrder } from '../wire/protocol/contract.ts';
+import type { ScrubOrder } from '../wire/protocol/admin-calls.ts';
+import type { PartitionScrub, ScrubReply } from '../wire/protocol/messages.ts';
 import { blankScrub } from '../wire/protocol/scrub.ts';
 import { ClusterScrubs, type ScrubSurroundings } from './cluster-scrubs.ts';
 

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { ScriptedCluster } from '../../test/support/scripted-cluster.ts';
 import { RingkeepError } from '../common/errors.ts';
-import type { MovesReply } from '../wire/protocol/admin-messages.ts';
-import type { MovesCall } from '../wire/protocol/contract.ts';
+import type { MovesCall } from '../wire/protocol/admin-calls.ts';
+import type { MovesReply } from '../wire/protocol/messages.ts';
 import type { Controller } from './controller/controller.ts';
 import type { ControllerOptions } from './controller/types.ts';
 import { Copies, type CopySizes, Meter, MoveOrders } from './move-orders.ts';

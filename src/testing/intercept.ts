@@ -48,7 +48,7 @@ function stream<End extends StreamEnd, Sink extends object>(
 function calls(ways: Ways, admin: AdminHandler): AdminHandler {
   const passing = Object.entries(admin).map(([name, answer]) => [
     name,
-    async (peer: Peer, question: unknown) => {
+    async (peer: Peer, question: never) => {
       const { inward, outward } = ways(peer);
       await new Promise<void>(inward);
       return answer(peer, question).finally(() => new Promise<void>(outward));

@@ -5,7 +5,8 @@
 import { randomBytes } from 'node:crypto';
 import { expect, it } from 'vitest';
 import { connect } from '../../src/client/index.ts';
-import { hotCodecs, methods } from '../../src/wire/codecs/services.ts';
+import { compiledCodecs } from '../../src/wire/codecs/compiled-codecs.ts';
+import { methods } from '../../src/wire/codecs/services.ts';
 import { makeHello } from '../../src/wire/protocol/handshake.ts';
 import {
   BrokenClient,
@@ -41,7 +42,7 @@ const TCP: Readonly<Record<string, Uint8Array>> = {
 };
 
 /** A well-formed first message, to be broken. */
-const HELLO = hotCodecs.clientMessage.serialize({
+const HELLO = compiledCodecs.clientMessage.serialize({
   hello: makeHello({ role: 'client', clientId: Buffer.alloc(16, 1) }),
   requests: [],
   cancels: [],

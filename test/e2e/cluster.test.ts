@@ -7,8 +7,8 @@ import { silentLog } from '../../src/common/log.ts';
 import { type RunningNode, startNode } from '../../src/node/node.ts';
 import { type RouterFigures, type RunningRouter, startRouter } from '../../src/router/router.ts';
 import { grpcConnector } from '../../src/wire/dial/connections.ts';
-import type { StatusReply } from '../../src/wire/protocol/admin-messages.ts';
 import { makeHello } from '../../src/wire/protocol/handshake.ts';
+import type { StatusReply } from '../../src/wire/protocol/messages.ts';
 
 const PARTITIONS = 8;
 const directory = mkdtempSync(join(tmpdir(), 'ringkeep-cluster-'));

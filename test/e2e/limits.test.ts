@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { RingkeepError } from '../../src/common/errors.ts';
 import * as limits from '../../src/common/limits.ts';
-import { hotCodecs } from '../../src/wire/codecs/services.ts';
+import { compiledCodecs } from '../../src/wire/codecs/compiled-codecs.ts';
 import type { BatchItem, Hello, Reply, Request } from '../../src/wire/protocol/messages.ts';
 import { LINEARIZABLE_GET } from '../../src/wire/protocol/reads.ts';
 import { runCommand } from '../support/command.ts';
@@ -319,7 +319,7 @@ function messageOf(bytes: number, requests: readonly Request[], rest: Request): 
     { ...rest, put: { value: Buffer.alloc(length, 1), codec: 4, ttlMs: 0 } },
   ];
   const encoded = (length: number): number =>
-    hotCodecs.clientMessage.serialize({ hello: null, requests: build(length), cancels: [], credits: [] })
+    compiledCodecs.clientMessage.serialize({ hello: null, requests: build(length), cancels: [], credits: [] })
       .length;
   let length = limits.VALUE_BYTES_MAX / 2;
   while (encoded(length) !== bytes) length += bytes - encoded(length);

@@ -6,7 +6,8 @@ import { RingkeepError } from '../../src/common/errors.ts';
 import { decodeEntry, encodeEntry, UnknownEntryError } from '../../src/node/core/entry.ts';
 import { checkClient, checkRequest, handleOf, partitionFor } from '../../src/node/core/requests.ts';
 import { checkForwarded } from '../../src/router/forward.ts';
-import { failureCodec, hotCodecs, services } from '../../src/wire/codecs/services.ts';
+import { compiledCodecs, failureCodec } from '../../src/wire/codecs/compiled-codecs.ts';
+import { services } from '../../src/wire/codecs/services.ts';
 import { fromFailure } from '../../src/wire/protocol/failure.ts';
 import { answerHello, makeHello } from '../../src/wire/protocol/handshake.ts';
 import type { Hello, Request } from '../../src/wire/protocol/messages.ts';
@@ -14,7 +15,7 @@ import { entries } from '../support/entry-arbitraries.ts';
 import { failure, peerMessage, reply, request } from '../support/wire-arbitraries.ts';
 import { oneOf, type Target } from './target.ts';
 
-const { clientMessage, unaryRequest, serverMessage, peerBatch } = hotCodecs;
+const { clientMessage, unaryRequest, serverMessage, peerBatch } = compiledCodecs;
 const CLIENT = Buffer.alloc(16, 1);
 const HELLO = makeHello({ role: 'client', clientId: CLIENT });
 const NODE = {

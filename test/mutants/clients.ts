@@ -118,9 +118,9 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     name: 'what is refused with OVERLOADED is handed on all the same',
     breaks: ['G9'],
     edits: [
-      { in: 'SessionCall.dispatch', call: 'overloaded', to: 'accepted.push(request), $' },
+      { in: 'ServedRequests.dispatch', call: 'overloaded', to: 'accepted.push(request), $' },
       {
-        in: 'SessionRequests.resume',
+        in: 'OpenRequests.resume',
         call: 'late.push',
         to: '$, resumed.requests.push({ ...request, timeLeftMs: 0 })',
       },

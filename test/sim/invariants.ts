@@ -13,8 +13,7 @@ import {
   sameRecord,
   transitionProblem,
 } from '../../src/router/controller/record-rules.ts';
-import type { ReplicaReport, SealReply } from '../../src/wire/protocol/messages.ts';
-import type { PeerMessage } from '../../src/wire/protocol/peer-messages.ts';
+import type { PeerMessage, ReplicaReport, SealReply } from '../../src/wire/protocol/messages.ts';
 import { Facts, type NodeFacts, type PartitionFacts } from './facts.ts';
 import type { GhostPartition } from './ghost.ts';
 import { type ShadowLog, ShadowWal } from './shadow.ts';

@@ -3,7 +3,7 @@
  * production, or datagrams, which the cores must stand too.
  * INVARIANT: a stream's sender is told `connected` before anything is delivered through a new connection.
  */
-import type { PeerMessage } from '../../src/wire/protocol/peer-messages.ts';
+import type { PeerMessage } from '../../src/wire/protocol/messages.ts';
 import type { Connection, Network } from './network.ts';
 
 /** What a link needs of a node. */

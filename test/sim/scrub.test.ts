@@ -5,7 +5,7 @@
 import { describe, expect, it } from 'vitest';
 import { partitionOf } from '../../src/common/hash.ts';
 import { encodeValue, storeKey, TABLE_VALUES, userKey } from '../../src/node/core/layout.ts';
-import type { PartitionScrub } from '../../src/wire/protocol/admin-messages.ts';
+import type { PartitionScrub } from '../../src/wire/protocol/messages.ts';
 import { Cluster, drawShape } from './cluster.ts';
 import type { SimNode } from './sim-node.ts';
 import { DEFAULT_READ, SINGLE } from './workload.ts';

@@ -10,8 +10,14 @@ import { NodeCore } from '../../src/node/core/node-core.ts';
 import type { Replica } from '../../src/node/core/replica.ts';
 import type { StoreRow, StoreView } from '../../src/node/store.ts';
 import type { ReplicaMeta, WalEntry } from '../../src/node/wal/types.ts';
-import type { Reply, Request, SealReply } from '../../src/wire/protocol/messages.ts';
-import type { CounterOrderKind, PeerMessage, Scrub } from '../../src/wire/protocol/peer-messages.ts';
+import type {
+  CounterOrderKind,
+  PeerMessage,
+  Reply,
+  Request,
+  Scrub,
+  SealReply,
+} from '../../src/wire/protocol/messages.ts';
 import { spokenAt } from '../../src/wire/protocol/versions.ts';
 
 const WALL_START = 1_000_000;

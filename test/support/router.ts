@@ -9,8 +9,8 @@ import { grpcConnector } from '../../src/wire/dial/connections.ts';
 import { NO_DETAILS } from '../../src/wire/protocol/failure.ts';
 import type { Failure, Reply, Request } from '../../src/wire/protocol/messages.ts';
 import { LINEARIZABLE_GET } from '../../src/wire/protocol/reads.ts';
+import type { StreamLimits } from '../../src/wire/server/bounds.ts';
 import type { WireServer } from '../../src/wire/server/server.ts';
-import type { StreamLimits } from '../../src/wire/server/streams.ts';
 import {
   listen,
   openClient,

@@ -1,7 +1,13 @@
 /** What codecs of the wire are tried with: arbitrary messages, as properties (fast-check) draw them. */
 import fc from 'fast-check';
-import type { AckName, BatchItem, Failure, Reply, Request } from '../../src/wire/protocol/messages.ts';
-import type { PeerMessage } from '../../src/wire/protocol/peer-messages.ts';
+import type {
+  AckName,
+  BatchItem,
+  Failure,
+  PeerMessage,
+  Reply,
+  Request,
+} from '../../src/wire/protocol/messages.ts';
 
 export const uint64 = fc.oneof(
   fc.nat(300),

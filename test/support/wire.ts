@@ -12,8 +12,8 @@ import type {
 } from '../../src/wire/protocol/contract.ts';
 import { makeHello } from '../../src/wire/protocol/handshake.ts';
 import type { Credit, Hello, Reply, Request, Welcome } from '../../src/wire/protocol/messages.ts';
+import type { StreamLimits } from '../../src/wire/server/bounds.ts';
 import { createServer, type WireServer } from '../../src/wire/server/server.ts';
-import type { StreamLimits } from '../../src/wire/server/streams.ts';
 
 const EMPTY = new Uint8Array(0);
 

@@ -4,7 +4,7 @@
  */
 import { describe, expect, it } from 'vitest';
 import { type BenchNode, CoreBench } from '../../../test/support/core-bench.ts';
-import type { PartitionScrub } from '../../wire/protocol/admin-messages.ts';
+import type { PartitionScrub } from '../../wire/protocol/messages.ts';
 import { encodeValue, storeKey, TABLE_VALUES, userKey } from './layout.ts';
 
 const ROWS = 5;

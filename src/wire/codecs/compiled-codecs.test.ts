@@ -1,3 +1,5 @@
+import { spawnSync } from 'node:child_process';
+import { fileURLToPath } from 'node:url';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
@@ -10,12 +12,21 @@ import {
   uint32,
   uint64,
 } from '../../../test/support/wire-arbitraries.ts';
-import type { ClientMessage, ServerMessage, UnaryRequest } from '../protocol/messages.ts';
-import type { PeerBatch } from '../protocol/peer-messages.ts';
+import type { ClientMessage, PeerBatch, Receipt, ServerMessage, UnaryRequest } from '../protocol/messages.ts';
 import { sizeOfPeerMessage, sizeOfReply, sizeOfRequest } from '../protocol/sizes.ts';
-import { EMPTY_BYTES, ProtoReader, ProtoWriter } from './protobuf.ts';
-import type { GenericCodec } from './request-codec.ts';
-import { hotCodecs, schemaCodecs } from './services.ts';
+import { compiledCodecs } from './compiled-codecs.ts';
+import { libraryCodec } from './library-codec.ts';
+import { EMPTY_BYTES, type MessageCodec, ProtoReader, ProtoWriter } from './protobuf.ts';
+import { methods } from './services.ts';
+
+/** What protobufjs makes of the same messages. */
+const schemaCodecs = {
+  clientMessage: libraryCodec<ClientMessage>('ClientMessage'),
+  unaryRequest: libraryCodec<UnaryRequest>('UnaryRequest'),
+  receipt: libraryCodec<Receipt>('Receipt'),
+  serverMessage: libraryCodec<ServerMessage>('ServerMessage'),
+  peerBatch: libraryCodec<PeerBatch>('PeerBatch'),
+};
 
 const hello = fc.constantFrom(null, {
   protocolMin: 1,
@@ -69,7 +80,7 @@ function normal(value: unknown): unknown {
   return Object.fromEntries(entries.map(([name, field]) => [name, normal(field)]));
 }
 
-function agree<T>(arbitrary: fc.Arbitrary<T>, hot: GenericCodec<T>, generic: GenericCodec<T>): void {
+function agree<T>(arbitrary: fc.Arbitrary<T>, hot: MessageCodec<T>, generic: MessageCodec<T>): void {
   fc.assert(
     fc.property(arbitrary, (message) => {
       const expected = normal(generic.deserialize(generic.serialize(message)));
@@ -82,7 +93,7 @@ function agree<T>(arbitrary: fc.Arbitrary<T>, hot: GenericCodec<T>, generic: Gen
 }
 
 /** Whatever the bytes, a codec returns or throws a RingkeepError INVALID_ARGUMENT or MESSAGE_TOO_LARGE. */
-function survives<T>(arbitrary: fc.Arbitrary<T>, hot: GenericCodec<T>): void {
+function survives<T>(arbitrary: fc.Arbitrary<T>, hot: MessageCodec<T>): void {
   const damaged = fc
     .tuple(arbitrary, fc.array(fc.tuple(fc.nat(), fc.nat(255)), { maxLength: 4 }), fc.nat())
     .map(([message, flips, cut]) => {
@@ -108,7 +119,19 @@ function survives<T>(arbitrary: fc.Arbitrary<T>, hot: GenericCodec<T>): void {
   );
 }
 
+it('types and codecs are those that the schema compiles to', () => {
+  const script = fileURLToPath(new URL('../../../scripts/make-schema.mjs', import.meta.url));
+  const { status, stderr } = spawnSync(process.execPath, [script, '--check'], { encoding: 'utf8' });
+  expect(status, stderr).toBe(0);
+});
+
 describe('integers of 64 bits', () => {
+  it('are not rounded in a unary batch', () => {
+    // UnaryRequest { request: { batch: { items: [{ increment: { delta: 2^53 + 1 } }] } } }
+    const read = methods.batch.requestDeserialize(Buffer.from('12109a010d0a0b2a09088280808080808020', 'hex'));
+    expect(read.request?.batch?.items[0]?.increment?.delta).toBe(2n ** 53n + 1n);
+  });
+
   it('keep every bit, and come as numbers while these are exact', () => {
     fc.assert(
       fc.property(fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }), (value) => {
@@ -126,28 +149,29 @@ describe('integers of 64 bits', () => {
     for (const counter of [2n ** 63n - 1n, -(2n ** 63n), 2n ** 53n + 1n]) {
       const receipt = { ...blankReceipt, counter };
       const schema = schemaCodecs.receipt.serialize({ ...receipt, counter: String(counter) as never });
-      expect(hotCodecs.receipt.deserialize(schema)).toEqual(receipt);
-      expect(hotCodecs.receipt.deserialize(hotCodecs.receipt.serialize(receipt))).toEqual(receipt);
+      expect(compiledCodecs.receipt.deserialize(schema)).toEqual(receipt);
+      expect(compiledCodecs.receipt.deserialize(compiledCodecs.receipt.serialize(receipt))).toEqual(receipt);
     }
   });
 });
 
 describe('codecs by hand', () => {
   it('ClientMessage is that of the schema', () =>
-    agree(clientMessage, hotCodecs.clientMessage, schemaCodecs.clientMessage));
+    agree(clientMessage, compiledCodecs.clientMessage, schemaCodecs.clientMessage));
   it('ServerMessage is that of the schema', () =>
-    agree(serverMessage, hotCodecs.serverMessage, schemaCodecs.serverMessage));
-  it('PeerBatch is that of the schema', () => agree(peerBatch, hotCodecs.peerBatch, schemaCodecs.peerBatch));
+    agree(serverMessage, compiledCodecs.serverMessage, schemaCodecs.serverMessage));
+  it('PeerBatch is that of the schema', () =>
+    agree(peerBatch, compiledCodecs.peerBatch, schemaCodecs.peerBatch));
 
   it('UnaryRequest is that of the schema', () =>
-    agree(unaryRequest, hotCodecs.unaryRequest, schemaCodecs.unaryRequest));
+    agree(unaryRequest, compiledCodecs.unaryRequest, schemaCodecs.unaryRequest));
   it('Receipt is that of the schema', () =>
-    agree(receiptOf, hotCodecs.receipt as GenericCodec<typeof blankReceipt>, schemaCodecs.receipt));
+    agree(receiptOf, compiledCodecs.receipt as MessageCodec<typeof blankReceipt>, schemaCodecs.receipt));
 
-  it('UnaryRequest survives damage', () => survives(unaryRequest, hotCodecs.unaryRequest));
-  it('ClientMessage survives damage', () => survives(clientMessage, hotCodecs.clientMessage));
-  it('ServerMessage survives damage', () => survives(serverMessage, hotCodecs.serverMessage));
-  it('PeerBatch survives damage', () => survives(peerBatch, hotCodecs.peerBatch));
+  it('UnaryRequest survives damage', () => survives(unaryRequest, compiledCodecs.unaryRequest));
+  it('ClientMessage survives damage', () => survives(clientMessage, compiledCodecs.clientMessage));
+  it('ServerMessage survives damage', () => survives(serverMessage, compiledCodecs.serverMessage));
+  it('PeerBatch survives damage', () => survives(peerBatch, compiledCodecs.peerBatch));
 
   it('read a large value and the padded length that it may leave', () => {
     for (const length of [0, 1, 90, 127, 128, 200, 16_000, 16_383, 16_384, 70_000, 2_097_152, 8_388_608]) {
@@ -165,7 +189,7 @@ describe('codecs by hand', () => {
           },
         ],
       };
-      const read = schemaCodecs.peerBatch.deserialize(hotCodecs.peerBatch.serialize(message));
+      const read = schemaCodecs.peerBatch.deserialize(compiledCodecs.peerBatch.serialize(message));
       expect(read.messages[0]?.snapshotPull?.cursor).toHaveLength(length);
     }
   });
@@ -177,19 +201,19 @@ describe('codecs by hand', () => {
     writer.uint(99, 5);
     writer.text(98, 'new');
     writer.fixed32(97, 1);
-    const known = hotCodecs.clientMessage.serialize({ ...base, requests: [one] });
-    const read = hotCodecs.clientMessage.deserialize(Buffer.concat([writer.finish(), known]));
+    const known = compiledCodecs.clientMessage.serialize({ ...base, requests: [one] });
+    const read = compiledCodecs.clientMessage.deserialize(Buffer.concat([writer.finish(), known]));
     expect(read.requests).toHaveLength(1);
     // Request { id: 1, get: {}, increment: { delta: 3, ttlMs: 0 } }
     const twice = Buffer.from([0x12, 8, 0x08, 1, 0x62, 0, 0x7a, 2, 0x08, 6]);
-    const merged = hotCodecs.clientMessage.deserialize(twice).requests[0];
+    const merged = compiledCodecs.clientMessage.deserialize(twice).requests[0];
     expect(merged).toMatchObject({ operation: 'increment', increment: { delta: 3, ttlMs: 0 }, get: null });
   });
 
   it('refuse integers beyond 2^53 and unknown acknowledgement levels', () => {
     const huge = Buffer.from([0x12, 9, 0x08, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f]);
-    expect(() => hotCodecs.clientMessage.deserialize(huge)).toThrow('INVALID_ARGUMENT');
-    expect(() => hotCodecs.clientMessage.deserialize(Buffer.from([0x12, 2, 0x50, 9]))).toThrow(
+    expect(() => compiledCodecs.clientMessage.deserialize(huge)).toThrow('INVALID_ARGUMENT');
+    expect(() => compiledCodecs.clientMessage.deserialize(Buffer.from([0x12, 2, 0x50, 9]))).toThrow(
       'INVALID_ARGUMENT',
     );
   });

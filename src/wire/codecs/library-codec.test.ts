@@ -2,10 +2,11 @@ import protobuf from 'protobufjs';
 import { expect, it } from 'vitest';
 import type { Hello } from '../protocol/messages.ts';
 import { PROTO_PATH, packageDefinition } from '../server/standard-services.ts';
-import { readWelcome, writeHello } from './handshake-codec.ts';
+import { helloCodec, welcomeCodec } from './compiled-codecs.ts';
+import { libraryCodec } from './library-codec.ts';
 import { PARSED_SCHEMA } from './parsed-schema.ts';
-import type { GenericCodec } from './request-codec.ts';
-import { messageCodec, service } from './library-codec.ts';
+import type { MessageCodec } from './protobuf.ts';
+import { service } from './services.ts';
 
 const file = protobuf.loadSync(PROTO_PATH).resolveAll().lookup('ringkeep.v1') as protobuf.Namespace;
 const loaded = packageDefinition();
@@ -27,8 +28,8 @@ it('has the schema as its file has it', () => {
 
 it('writes and reads every message as proto-loader does', () => {
   for (const type of file.nestedArray.filter((item) => item instanceof protobuf.Type)) {
-    const theirs = loaded[`ringkeep.v1.${type.name}`] as unknown as GenericCodec<object>;
-    const ours = messageCodec<object>(type.name);
+    const theirs = loaded[`ringkeep.v1.${type.name}`] as unknown as MessageCodec<object>;
+    const ours = libraryCodec<object>(type.name);
     for (const message of [{}, filled(type, 0), filled(type, 1)]) {
       const bytes = theirs.serialize(message);
       expect(ours.serialize(message), type.name).toEqual(bytes);
@@ -43,10 +44,10 @@ it('names every method as proto-loader does', () => {
 });
 
 it.each([0, 1, 1000])('has every field in the handshake that is written by hand (%i)', (scalar) => {
-  const hellos = messageCodec<object>('Hello');
+  const hellos = libraryCodec<object>('Hello');
   const hello = hellos.deserialize(hellos.serialize(filled(file.lookupType('Hello'), scalar)));
-  expect(hellos.deserialize(writeHello(hello as Hello))).toEqual(hello);
-  const welcomes = messageCodec<object>('Welcome');
+  expect(hellos.deserialize(helloCodec.serialize(hello as Hello))).toEqual(hello);
+  const welcomes = libraryCodec<object>('Welcome');
   const bytes = welcomes.serialize(filled(file.lookupType('Welcome'), scalar));
-  expect(readWelcome(bytes)).toEqual(welcomes.deserialize(bytes));
+  expect(welcomeCodec.deserialize(bytes)).toEqual(welcomes.deserialize(bytes));
 });

@@ -1,14 +1,12 @@
 /**
- * Codecs and services as the schema describes them. They are made of parsed-schema.ts, so no file is read and a client can be bundled;
- * and each message at its first use, so a command pays for the few that it sends.
+ * The codecs of protobufjs, for all messages off the data path. They are made of parsed-schema.ts, so no file is read and a client
+ * can be bundled; and each at its first use, so a command pays for the few that it sends.
  * INVARIANT: they read and write as those of @grpc/proto-loader do with `DECODED_AS`.
  */
-import type { ServiceDefinition } from '@grpc/grpc-js';
 import protobuf from 'protobufjs/light.js';
 import { assert } from '../../common/errors.ts';
 import { PARSED_SCHEMA } from './parsed-schema.ts';
-import { refusing } from './protobuf.ts';
-import type { GenericCodec } from './request-codec.ts';
+import { broken, type MessageCodec } from './protobuf.ts';
 
 /** The options that messages.ts describes the results of. */
 export const DECODED_AS = {
@@ -19,10 +17,12 @@ export const DECODED_AS = {
   oneofs: true,
 } as const;
 
-const PACKAGE = 'ringkeep.v1';
+/** The schema's package. */
+export const PACKAGE = 'ringkeep.v1';
 let namespace: protobuf.Namespace | undefined;
 
-function parsed<T>(name: string): T {
+/** Returns what the schema says of a message, an enum or a service. */
+export function parsed<T>(name: string): T {
   const text = PARSED_SCHEMA[name];
   assert(text !== undefined, `the schema has no ${name}`);
   return JSON.parse(text);
@@ -45,36 +45,21 @@ function typeOf(name: string): protobuf.Type {
 }
 
 /** Returns the codec of a message. */
-export function messageCodec<T>(name: string): GenericCodec<T> {
+export function libraryCodec<T>(name: string): MessageCodec<T> {
   let type: protobuf.Type | undefined;
   return {
     serialize: (message) => {
       type ??= typeOf(name);
       return type.encode(type.fromObject(message as object)).finish() as Buffer;
     },
-    deserialize: refusing((bytes) => {
-      type ??= typeOf(name);
-      return type.toObject(type.decode(bytes), DECODED_AS) as T;
-    }),
+    deserialize: (bytes) => {
+      try {
+        type ??= typeOf(name);
+        return type.toObject(type.decode(bytes), DECODED_AS) as T;
+      } catch (error) {
+        // As the compiled codecs refuse, and not with a RangeError.
+        throw broken((error as Error).message);
+      }
+    },
   };
-}
-
-/** Returns a service, as grpc-js takes it. */
-export function service(serviceName: string): ServiceDefinition {
-  const methods = Object.entries(parsed<protobuf.IService>(serviceName).methods).map(([name, method]) => {
-    const request = messageCodec(method.requestType);
-    const response = messageCodec(method.responseType);
-    const definition = {
-      path: `/${PACKAGE}.${serviceName}/${name}`,
-      originalName: name.charAt(0).toLowerCase() + name.slice(1),
-      requestStream: method.requestStream === true,
-      responseStream: method.responseStream === true,
-      requestSerialize: request.serialize,
-      requestDeserialize: request.deserialize,
-      responseSerialize: response.serialize,
-      responseDeserialize: response.deserialize,
-    };
-    return [name, definition] as const;
-  });
-  return Object.fromEntries(methods);
 }

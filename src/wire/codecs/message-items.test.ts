@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { MESSAGE_ITEMS_MAX } from '../../common/limits.ts';
+import { compiledCodecs } from './compiled-codecs.ts';
 import { ProtoWriter } from './protobuf.ts';
-import { hotCodecs } from './services.ts';
 
 describe('items of batches', () => {
   it('are bounded over a whole message, also those that a later batch of a request replaces', () => {
@@ -18,9 +18,9 @@ describe('items of batches', () => {
     };
     const half = MESSAGE_ITEMS_MAX / 2;
     // The request itself counts as well.
-    expect(hotCodecs.clientMessage.deserialize(message(half - 1, 2)).requests).toHaveLength(1);
-    expect(() => hotCodecs.clientMessage.deserialize(message(half, 2))).toThrow();
-    expect(() => hotCodecs.clientMessage.deserialize(message(half, 3))).toThrow();
-    expect(() => hotCodecs.unaryRequest.deserialize(message(1, 1))).not.toThrow();
+    expect(compiledCodecs.clientMessage.deserialize(message(half - 1, 2)).requests).toHaveLength(1);
+    expect(() => compiledCodecs.clientMessage.deserialize(message(half, 2))).toThrow();
+    expect(() => compiledCodecs.clientMessage.deserialize(message(half, 3))).toThrow();
+    expect(() => compiledCodecs.unaryRequest.deserialize(message(1, 1))).not.toThrow();
   });
 });

@@ -1,6 +1,5 @@
-/** proto/ringkeep.proto in the JSON of protobufjs. Do not edit: `node scripts/make-schema.mjs` writes it. */
-
-/** Messages, enums and services by name. As text, which costs nothing until it is used. */
+/** @generated from proto/ringkeep.proto by `node scripts/make-schema.mjs`. Do not edit. */
+/** Messages, enums and services by name, in the JSON of protobufjs. As text, which costs nothing until it is used. */
 export const PARSED_SCHEMA: Readonly<Record<string, string>> = {
   Hello: '{"fields":{"protocolMin":{"type":"uint32","id":1},"protocolMax":{"type":"uint32","id":2},"clusterId":{"type":"string","id":3},"role":{"type":"string","id":4},"nodeId":{"type":"string","id":5},"incarnation":{"type":"string","id":6},"boot":{"type":"uint64","id":7},"clientId":{"type":"bytes","id":8},"auth":{"type":"bytes","id":9},"expectedNode":{"type":"string","id":10},"storeId":{"type":"string","id":11}}}',
   Welcome: '{"fields":{"protocol":{"type":"uint32","id":1},"clusterId":{"type":"string","id":2},"role":{"type":"string","id":3},"nodeId":{"type":"string","id":4},"boot":{"type":"uint64","id":5},"partitions":{"type":"uint32","id":6},"maxInFlight":{"type":"uint32","id":7},"keyBytesMax":{"type":"uint32","id":8},"valueBytesMax":{"type":"uint32","id":9},"storeId":{"type":"string","id":10}}}',

@@ -1,8 +1,7 @@
 /**
- * Protobuf primitives for the hand-written codecs of the hot messages (request-codec.ts, reply-codec.ts,
- * peer-codec.ts). The generic
- * codec behind proto-loader costs 3 to 4 µs per operation and direction, which is most of a node's CPU at full load;
- * these cost about a tenth. The bytes are the schema's: a property test compares the two codecs.
+ * The encoding of protobuf, field by field: what compiled-codecs.ts is made of. By hand, because protobufjs costs 3 to 4 µs per
+ * operation and direction, which is most of a node's CPU at full load, and decodes millions of empty items before anybody can
+ * refuse them; this costs about a tenth. The bytes are the schema's: a property test compares the two.
  *
  *   field = tag varint (number << 3 | wire type), then
  *   wire type 0: varint      1: 8 bytes      2: length varint, bytes      5: 4 bytes little-endian
@@ -10,14 +9,22 @@
  * Lengths of nested messages are written after their content into a gap of 1 to 4 bytes, padded with continuation
  * bits when the gap was too wide; every protobuf reader takes that.
  * INVARIANT: the reader never reads past its end and refuses integers beyond 2^53 - 1; it throws RingkeepError
- * INVALID_ARGUMENT and nothing else. Absent fields have their defaults; defaults are not written.
+ * INVALID_ARGUMENT, or MESSAGE_TOO_LARGE for too many items, and nothing else.
+ * Absent fields have their defaults; defaults are not written.
  * Source: protobuf.dev, "Encoding".
  */
 import { RingkeepError } from '../../common/errors.ts';
+import { MESSAGE_ITEMS_MAX } from '../../common/limits.ts';
 import { narrow } from '../../common/text.ts';
 
+/** Turns a message into bytes, and back. */
+export interface MessageCodec<T> {
+  serialize(message: T): Buffer;
+  deserialize(bytes: Buffer): T;
+}
+
 /** What absent bytes are; shared, which is safe because it cannot be written to. */
-export const EMPTY_BYTES: Uint8Array = Buffer.alloc(0);
+export const EMPTY_BYTES: Buffer = Buffer.alloc(0);
 
 const VARINT = 0;
 const FIXED64 = 1;
@@ -190,17 +197,6 @@ export function broken(what: string): RingkeepError {
   return new RingkeepError('INVALID_ARGUMENT', `malformed message: ${what}`);
 }
 
-/** Returns a decoder of the protobuf library that refuses as ours do, and not with a RangeError. */
-export function refusing<T>(decode: (bytes: Buffer) => T): (bytes: Buffer) => T {
-  return (bytes) => {
-    try {
-      return decode(bytes);
-    } catch (error) {
-      throw broken((error as Error).message);
-    }
-  };
-}
-
 /**
  * Reads fields from `[at, end)` of a buffer. `next` moves to a field; then exactly one of the value readers, or `skip`.
  * A known field with another wire type than its own is refused.
@@ -210,8 +206,7 @@ export class ProtoReader {
   #at = 0;
   #end: number;
   #wireType = 0;
-  /** Items of batches that were read, for a bound over the whole message. */
-  items = 0;
+  #items = 0;
 
   constructor(buffer: Buffer) {
     this.#buffer = buffer;
@@ -236,6 +231,13 @@ export class ProtoReader {
     return this.uint() !== 0;
   }
 
+  /** Reads a value of an enum. One of a newer version is refused: it must not silently become another, or a weaker one. */
+  named<Name>(names: readonly Name[], what: string): Name {
+    const name = names[this.uint()];
+    if (name === undefined) throw broken(`an unknown ${what}`);
+    return name;
+  }
+
   /** Reads a zigzag-encoded integer: a number while that is exact, else a bigint. */
   sint(): number | bigint {
     this.#expect(VARINT);
@@ -258,7 +260,7 @@ export class ProtoReader {
   }
 
   /** Reads bytes as a view of the message. */
-  bytes(): Uint8Array {
+  bytes(): Buffer {
     this.#expect(LENGTH_DELIMITED);
     const length = this.#varint();
     const at = this.#advance(length);
@@ -294,18 +296,23 @@ export class ProtoReader {
     this.#end = outer;
   }
 
-  /** Reads one or more integers of a repeated field, packed or not. */
-  uints(into: number[], max: number): void {
-    if (this.#wireType === VARINT) {
-      into.push(this.#varint());
-      return;
-    }
+  /** Reads one or more integers of a repeated field, packed or not. @returns how many */
+  uints(into: number[], max: number): number {
+    const before = into.length;
+    if (this.#wireType === VARINT) return into.push(this.#varint()) - before;
     const outer = this.enter();
     while (this.#at < this.#end) {
       if (into.length >= max) throw tooMany(max);
       into.push(this.#varint());
     }
     this.leave(outer);
+    return into.length - before;
+  }
+
+  /** Counts items against the bound of the whole message. */
+  count(items: number): void {
+    this.#items += items;
+    if (this.#items > MESSAGE_ITEMS_MAX) throw tooMany(MESSAGE_ITEMS_MAX);
   }
 
   /** Passes over a field of a newer version. */

@@ -1,64 +1,23 @@
 /**
- * The schema: the methods of proto/ringkeep.proto with the types of messages.ts, and which codec each of them has.
- * Decoded `bytes` are views of the received message: whoever keeps a small one for long copies it.
+ * The services and methods of proto/ringkeep.proto as grpc-js takes them, each message with its codec: a compiled one on the data
+ * path, else the library's. Decoded `bytes` are views of the received message: whoever keeps a small one for long copies it.
  * INVARIANT: a message that others stream to us has a bounded number of items when it is decoded (NodeMessage here,
- * ClientMessage in request-codec.ts), so that 16 MiB of empty ones do not become gigabytes of objects.
+ * ClientMessage by its compiled codec), so that 16 MiB of empty ones do not become gigabytes of objects.
  */
-import type { MethodDefinition, ServiceDefinition } from '@grpc/grpc-js';
-import { assert } from '../../common/errors.ts';
+import type { MethodDefinition } from '@grpc/grpc-js';
+import type { IService } from 'protobufjs/light.js';
 import { MESSAGE_ITEMS_MAX } from '../../common/limits.ts';
-import type { AckDefaults } from '../../common/topology.ts';
-import type {
-  ClientMessage,
-  ControllerMessage,
-  Failure,
-  GiveUpReply,
-  GiveUpRequest,
-  HashReply,
-  HashRequest,
-  Hello,
-  HotReply,
-  HotRequest,
-  MovesReply,
-  MovesRequest,
-  NodeMessage,
-  PeerBatch,
-  Receipt,
-  ScrubReply,
-  ScrubRequest,
-  ServerMessage,
-  SetAckRequest,
-  StatusReply,
-  TopologyMessage,
-  UnaryRequest,
-  Value,
-  Welcome,
-} from '../protocol/index.ts';
-import { readWelcome, writeHello } from './handshake-codec.ts';
-import { peerBatchCodec } from './peer-codec.ts';
-import { tooMany } from './protobuf.ts';
-import { receiptCodec, serverMessageCodec } from './reply-codec.ts';
-import { clientMessageCodec, type GenericCodec, unaryRequestCodec } from './request-codec.ts';
-import { messageCodec, service } from './library-codec.ts';
-
-function lazy<T>(make: () => T): () => T {
-  let made: T | undefined;
-  return () => {
-    made ??= make();
-    return made;
-  };
-}
-
-/** Returns an object whose members are made when they are first read. */
-function lazyMembers<T>(makers: { readonly [Name in keyof T]: () => T[Name] }): Readonly<T> {
-  const members = {} as T;
-  for (const name in makers)
-    Object.defineProperty(members, name, { enumerable: true, get: lazy(makers[name]) });
-  return members;
-}
+import type { Rpcs } from '../protocol/index.ts';
+import { compiledCodecs } from './compiled-codecs.ts';
+import { withDebugLog } from './debug-log.ts';
+import { libraryCodec, PACKAGE, parsed } from './library-codec.ts';
+import { type MessageCodec, tooMany } from './protobuf.ts';
 
 /** A method with the types of its messages. */
-export type Method<Request, Response> = MethodDefinition<Request, Response>;
+export interface Method<Request, Response> extends MethodDefinition<Request, Response> {
+  /** Returns how long a response would be. */
+  responseBytes(response: Response): number;
+}
 
 /** Fields of NodeMessage; all are length-delimited. */
 const KNOWN_FIELDS = 6;
@@ -100,104 +59,58 @@ export function countItems(bytes: Uint8Array, max: number): number {
   return items;
 }
 
-function bounded<T>(deserialize: (bytes: Buffer) => T): (bytes: Buffer) => T {
-  return (bytes) => {
-    if (countItems(bytes, MESSAGE_ITEMS_MAX) > MESSAGE_ITEMS_MAX) {
-      throw tooMany(MESSAGE_ITEMS_MAX);
-    }
-    return deserialize(bytes);
-  };
-}
-
-/** Codec of the Failure in the trailer `ringkeep-failure-bin` of unary calls. */
-export const failureCodec = messageCodec<Failure>('Failure');
-
-const rare = {
-  hello: { ...messageCodec<Hello>('Hello'), serialize: writeHello },
-  welcome: { ...messageCodec<Welcome>('Welcome'), deserialize: readWelcome },
-  failure: failureCodec,
+const nodeMessage = libraryCodec('NodeMessage');
+const OWN_CODECS: Readonly<Record<string, MessageCodec<unknown>>> = {
+  ...compiledCodecs,
+  nodeMessage: {
+    serialize: nodeMessage.serialize,
+    deserialize: (bytes) => {
+      if (countItems(bytes, MESSAGE_ITEMS_MAX) > MESSAGE_ITEMS_MAX) throw tooMany(MESSAGE_ITEMS_MAX);
+      return nodeMessage.deserialize(bytes);
+    },
+  },
 };
 
-/** Codecs by hand for what is hot; they read and write the same bytes as those of the schema. */
-export const hotCodecs = {
-  clientMessage: clientMessageCodec(rare),
-  unaryRequest: unaryRequestCodec(rare),
-  receipt: receiptCodec,
-  serverMessage: serverMessageCodec(rare),
-  peerBatch: peerBatchCodec(rare),
-} as const;
+const lowerFirst = (name: string): string => name.charAt(0).toLowerCase() + name.slice(1);
+const codecOf = (message: string) => OWN_CODECS[lowerFirst(message)] ?? libraryCodec(message);
 
-/** The schema's own codecs of the same messages, to compare with. */
-export const schemaCodecs = {
-  clientMessage: messageCodec<ClientMessage>('ClientMessage'),
-  unaryRequest: messageCodec<UnaryRequest>('UnaryRequest'),
-  receipt: messageCodec<Receipt>('Receipt'),
-  serverMessage: messageCodec<ServerMessage>('ServerMessage'),
-  peerBatch: messageCodec<PeerBatch>('PeerBatch'),
-} as const;
-
-/** Replaces codecs of one method. */
-function withCodecs<Request, Response>(
-  definition: ServiceDefinition,
-  name: string,
-  request: GenericCodec<Request> | undefined,
-  response: GenericCodec<Response> | undefined,
-): ServiceDefinition {
-  const found = definition[name];
-  assert(found !== undefined, `the schema has no method ${name}`);
-  const changed = {
-    ...found,
-    ...(request && { requestSerialize: request.serialize, requestDeserialize: request.deserialize }),
-    ...(response && { responseSerialize: response.serialize, responseDeserialize: response.deserialize }),
-  };
-  return { ...definition, [name]: changed } as ServiceDefinition;
-}
-
-const nodeMessage = messageCodec<NodeMessage>('NodeMessage');
-const boundedNodeMessage = {
-  serialize: nodeMessage.serialize,
-  deserialize: bounded(nodeMessage.deserialize),
-};
-
-function keyValue(): ServiceDefinition {
-  let definition = service('KeyValue');
-  definition = withCodecs(definition, 'Session', hotCodecs.clientMessage, hotCodecs.serverMessage);
-  definition = withCodecs(definition, 'Get', hotCodecs.unaryRequest, undefined);
-  for (const write of ['Put', 'Delete', 'Increment'])
-    definition = withCodecs(definition, write, hotCodecs.unaryRequest, hotCodecs.receipt);
-  return definition;
+/** Returns the methods of a service by their names in the schema. */
+export function service(serviceName: string): Record<string, Method<unknown, unknown>> {
+  const all = Object.entries(parsed<IService>(serviceName).methods).map(([name, method]) => {
+    const label = `${serviceName}.${name}`;
+    const unlogged = codecOf(method.responseType);
+    const request = withDebugLog(`${label} ${method.requestType}`, codecOf(method.requestType));
+    const response = withDebugLog(`${label} ${method.responseType}`, unlogged);
+    const definition: Method<unknown, unknown> = {
+      path: `/${PACKAGE}.${serviceName}/${name}`,
+      originalName: lowerFirst(name),
+      requestStream: method.requestStream === true,
+      responseStream: method.responseStream === true,
+      requestSerialize: request.serialize,
+      requestDeserialize: request.deserialize,
+      responseSerialize: response.serialize,
+      responseDeserialize: response.deserialize,
+      responseBytes: (message) => unlogged.serialize(message).length,
+    };
+    return [name, definition] as const;
+  });
+  return Object.fromEntries(all);
 }
 
 /** The services, as `addService` takes them. */
-export const services = lazyMembers({
-  keyValue,
-  topology: () => service('TopologyService'),
-  control: () => withCodecs(service('Control'), 'Attach', boundedNodeMessage, undefined),
-  replication: () => withCodecs(service('Replication'), 'Subscribe', undefined, hotCodecs.peerBatch),
-  admin: () => service('Admin'),
-});
+export const services = {
+  keyValue: service('KeyValue'),
+  topology: service('TopologyService'),
+  control: service('Control'),
+  replication: service('Replication'),
+  admin: service('Admin'),
+};
 
-function method<Request, Response>(definition: ServiceDefinition, name: string): Method<Request, Response> {
-  const found = definition[name];
-  assert(found !== undefined, `the schema has no method ${name}`);
-  return found as Method<Request, Response>;
-}
-
-/** The methods, typed. */
-export const methods = lazyMembers({
-  session: () => method<ClientMessage, ServerMessage>(services.keyValue, 'Session'),
-  get: () => method<UnaryRequest, Value>(services.keyValue, 'Get'),
-  put: () => method<UnaryRequest, Receipt>(services.keyValue, 'Put'),
-  delete: () => method<UnaryRequest, Receipt>(services.keyValue, 'Delete'),
-  increment: () => method<UnaryRequest, Receipt>(services.keyValue, 'Increment'),
-  watch: () => method<Hello, TopologyMessage>(services.topology, 'Watch'),
-  attach: () => method<NodeMessage, ControllerMessage>(services.control, 'Attach'),
-  subscribe: () => method<Hello, PeerBatch>(services.replication, 'Subscribe'),
-  status: () => method<{ hello: Hello | null }, StatusReply>(services.admin, 'Status'),
-  giveUp: () => method<GiveUpRequest, GiveUpReply>(services.admin, 'GiveUp'),
-  hashPartition: () => method<HashRequest, HashReply>(services.admin, 'HashPartition'),
-  setAck: () => method<SetAckRequest, AckDefaults>(services.admin, 'SetAck'),
-  moves: () => method<MovesRequest, MovesReply>(services.admin, 'Moves'),
-  hot: () => method<HotRequest, HotReply>(services.admin, 'Hot'),
-  scrub: () => method<ScrubRequest, ScrubReply>(services.admin, 'Scrub'),
-});
+/** The methods of all services, typed. */
+export const methods: {
+  readonly [Name in keyof Rpcs]: Method<Rpcs[Name]['request'], Rpcs[Name]['response']>;
+} = Object.fromEntries(
+  Object.values(services)
+    .flatMap((each) => Object.values(each))
+    .map((method) => [method.originalName, method]),
+);

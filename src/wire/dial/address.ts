@@ -1,7 +1,7 @@
 /**
  * Addresses as people write them: `HOST:PORT` with host names, IPv4 and bracketed IPv6 literals (`[::1]:7400`), and
  * cluster URLs (`ringkeep://h1:7400,h2:7400`). Pure: it resolves no names.
- * All errors are INVALID_ARGUMENT, not_applied, and repeat what was given.
+ * A malformed one is INVALID_ARGUMENT; all errors are not_applied, and repeat what was given.
  */
 import { isIPv4, isIPv6 } from 'node:net';
 import { RingkeepError } from '../../common/errors.ts';
@@ -79,4 +79,12 @@ export function isLoopback(host: string): boolean {
   if (!isIPv6(host)) return false;
   const canonical = new URL(`http://[${host}]`).hostname;
   return canonical === '[::1]' || canonical.startsWith('[::ffff:7f');
+}
+
+/** Returns the error of an address that the system has refused to listen on with `code`. */
+export function cannotListen(address: Address, code: string | undefined, cause: unknown): RingkeepError {
+  const where = formatAddress(address);
+  return code === 'EADDRINUSE'
+    ? new RingkeepError('ADDRESS_IN_USE', `${where} is taken by another process`, 'not_applied', { cause })
+    : new RingkeepError('INVALID_ARGUMENT', `cannot listen on ${where} (${code})`, 'not_applied', { cause });
 }

@@ -1,21 +1,10 @@
 /**
- * The client's end of gRPC: one channel per connection, with the options that the design rests on, and calls as plain
- * callbacks. It knows nothing of handshakes; connections.ts does.
+ * The client's end of gRPC: channels with the options that the design rests on, their statuses as errors, and single calls.
+ * It knows nothing of streams and handshakes; connections.ts does.
  * INVARIANT: whoever gets a channel closes it; a client that is dropped without `close()` leaks its connection.
- * INVARIANT: `onEnd` of a call comes exactly once, and no `onMessage` after it.
  */
-import {
-  type CallOptions,
-  type ChannelOptions,
-  Client,
-  type ClientDuplexStream,
-  type ClientReadableStream,
-  Metadata,
-  type ServiceError,
-  status as Status,
-  type StatusObject,
-} from '@grpc/grpc-js';
-import { type ErrorCode, type Outcome, RingkeepError } from '../../common/errors.ts';
+import { type ChannelOptions, Client, status as Status, type StatusObject } from '@grpc/grpc-js';
+import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import {
   CLIENT_WINDOW_BYTES,
   KEEPALIVE_MS,
@@ -54,19 +43,6 @@ const CHANNEL_OPTIONS: ChannelOptions = {
   'grpc.service_config_disable_resolution': 1,
 };
 
-/** What happens to a call. */
-export interface CallEvents<Response> {
-  onMessage(message: Response): void;
-  /** `undefined`: the other side ended it in good order. */
-  onEnd(error: RingkeepError | undefined): void;
-}
-
-export interface SendingCall<Request> {
-  /** Queues a message; `taken` is called when the transport has passed it on. */
-  write(message: Request, taken: () => void): void;
-  cancel(): void;
-}
-
 const CODES: Partial<Record<Status, ErrorCode>> = {
   [Status.INVALID_ARGUMENT]: 'INVALID_ARGUMENT',
   [Status.DEADLINE_EXCEEDED]: 'DEADLINE_EXCEEDED',
@@ -78,111 +54,50 @@ const CODES: Partial<Record<Status, ErrorCode>> = {
 
 /**
  * Converts a gRPC status that is not OK. The Failure in its trailer counts, if there is one; everything that the
- * transport itself can say is UNAVAILABLE.
+ * transport itself can say is UNAVAILABLE, with the outcome `unknown`.
  */
-export function fromStatus(status: StatusObject, outcome: Outcome): RingkeepError {
+export function fromStatus(status: StatusObject): RingkeepError {
   const trailer = status.metadata?.get(FAILURE_TRAILER)[0];
   if (Buffer.isBuffer(trailer)) {
     try {
       return fromFailure(failureCodec.deserialize(trailer));
     } catch (cause) {
-      return new RingkeepError('UNAVAILABLE', 'the reply cannot be read', outcome, { cause });
+      return new RingkeepError('UNAVAILABLE', 'the reply cannot be read', 'unknown', { cause });
     }
   }
   const code = CODES[status.code] ?? 'UNAVAILABLE';
-  return new RingkeepError(code, `${Status[status.code]}: ${status.details}`, outcome);
+  return new RingkeepError(code, `${Status[status.code]}: ${status.details}`, 'unknown');
 }
 
-/** One connection to one address. Opens lazily, with the first call. */
-export class Channel {
-  readonly #client: Client;
+/**
+ * Returns a channel: one connection to one address, which opens with the first call. Cancel its calls before closing it.
+ * @throws RingkeepError INVALID_ARGUMENT for a malformed address
+ */
+export function openChannel(address: string): Client {
+  return new Client(`dns:${formatAddress(parseAddress(address))}`, channelCredentials(), CHANNEL_OPTIONS);
+}
 
-  /** @throws RingkeepError INVALID_ARGUMENT for a malformed address */
-  constructor(address: string) {
-    const target = formatAddress(parseAddress(address));
-    this.#client = new Client(`dns:${target}`, channelCredentials(), CHANNEL_OPTIONS);
-  }
-
-  /** Opens a stream both ways. */
-  openStream<Request, Response>(
-    method: Method<Request, Response>,
-    events: CallEvents<Response>,
-  ): SendingCall<Request> {
-    const call: ClientDuplexStream<Request, Response> = this.#client.makeBidiStreamRequest(
-      method.path,
-      method.requestSerialize,
-      method.responseDeserialize,
-      new Metadata(),
-      {},
-    );
-    listen(call, events);
-    return {
-      write: (message, taken) => {
-        call.write(message, taken);
-      },
-      cancel: () => call.cancel(),
-    };
-  }
-
-  /** Sends one request and receives a stream. */
-  openDownload<Request, Response>(
-    method: Method<Request, Response>,
-    request: Request,
-    events: CallEvents<Response>,
-  ): { cancel(): void } {
-    const call: ClientReadableStream<Response> = this.#client.makeServerStreamRequest(
-      method.path,
-      method.requestSerialize,
-      method.responseDeserialize,
+/** Makes one call on a channel of its own. Rejects with RingkeepError; without a reply the outcome is `unknown`. */
+export async function callOnce<Request, Response>(
+  address: string,
+  { path, requestSerialize, responseDeserialize }: Method<Request, Response>,
+  request: Request,
+  timeoutMs: number,
+): Promise<Response> {
+  const channel = openChannel(address);
+  const options = { deadline: Date.now() + timeoutMs };
+  return new Promise<Response>((resolve, reject) => {
+    channel.makeUnaryRequest(
+      path,
+      requestSerialize,
+      responseDeserialize,
       request,
-      new Metadata(),
-      {},
+      options,
+      (error, reply) => {
+        if (error !== null) reject(fromStatus(error));
+        else if (reply === undefined) reject(new RingkeepError('UNAVAILABLE', 'no reply', 'unknown'));
+        else resolve(reply);
+      },
     );
-    listen(call, events);
-    return { cancel: () => call.cancel() };
-  }
-
-  /** Makes one call. Rejects with RingkeepError; without a reply the outcome is `unknown`. */
-  unary<Request, Response>(
-    method: Method<Request, Response>,
-    request: Request,
-    timeoutMs: number,
-  ): Promise<Response> {
-    const options: CallOptions = { deadline: Date.now() + timeoutMs };
-    return new Promise((resolve, reject) => {
-      const done = (error: ServiceError | null, response?: Response): void => {
-        if (error !== null) reject(fromStatus(error, 'unknown'));
-        else if (response === undefined) reject(new RingkeepError('UNAVAILABLE', 'no reply', 'unknown'));
-        else resolve(response);
-      };
-      this.#client.makeUnaryRequest(
-        method.path,
-        method.requestSerialize,
-        method.responseDeserialize,
-        request,
-        new Metadata(),
-        options,
-        done,
-      );
-    });
-  }
-
-  /** Closes the connection; cancel its calls first. Idempotent. */
-  close(): void {
-    this.#client.close();
-  }
-}
-
-function listen<Response>(call: ClientReadableStream<Response>, events: CallEvents<Response>): void {
-  let ended = false;
-  call.on('data', (message: Response) => {
-    if (!ended) events.onMessage(message);
-  });
-  // Told again as 'status'; without a listener it would be thrown.
-  call.on('error', () => {});
-  call.on('status', (status: StatusObject) => {
-    if (ended) return;
-    ended = true;
-    events.onEnd(status.code === Status.OK ? undefined : fromStatus(status, 'unknown'));
-  });
+  }).finally(() => channel.close());
 }

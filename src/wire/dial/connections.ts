@@ -5,48 +5,66 @@
  * request was sent.
  * INVARIANT: every way to end closes the channel.
  */
+import { type Client, type ClientReadableStream, status as Status, type StatusObject } from '@grpc/grpc-js';
 import { assert, RingkeepError } from '../../common/errors.ts';
 import { CONNECT_TIMEOUT_MS, PUSH_SEND_BYTES_MAX, SESSION_SEND_BYTES_MAX } from '../../common/limits.ts';
-import { methods } from '../codecs/index.ts';
+import { type Method, methods } from '../codecs/index.ts';
 import {
-  type Attachment,
+  ADMIN_CALLS,
+  type AdminCall,
+  type AdminCaller,
+  type AdminName,
+  CANCEL_BYTES,
   type ClientMessage,
   type Connector,
+  CREDIT_BYTES,
   type Credit,
+  describe,
+  type EndHandler,
   type Failure,
   fromFailure,
   type Hello,
-  type MovesRequest,
   type NodeMessage,
   type NodePart,
   type OpenOptions,
   type Request,
   refuseWelcome,
-  type Session,
-  type Subscription,
-  sizeOfCredit,
-  sizeOfReplicas,
+  sizeOfNodePart,
   sizeOfRequest,
   type Welcome,
 } from '../protocol/index.ts';
-import { Channel } from './channel.ts';
-import { Outbox } from './outbox.ts';
+import { callOnce, fromStatus, openChannel } from './channel.ts';
+import { Outbox, type OutboxOptions } from './outbox.ts';
 
-/** What all connections share: the channel, the time to the welcome, and the one end. */
-class Link {
-  readonly #onEnd: (error: RingkeepError) => void;
+type Handlers = EndHandler & { onWelcome?(welcome: Welcome): void };
+/** What any message of a server may have. */
+type Received = { readonly failure: Failure | null; readonly welcome?: Welcome | null };
+
+/** What a connection sends, if it does: the message with the hello, and after the welcome its items. */
+interface Upload<Item, Sent> extends Pick<OutboxOptions<Item>, 'sizeOf' | 'bytesMax' | 'messageItems'> {
+  readonly first: Sent;
+  compose(items: Item[]): Sent;
+}
+
+/** One stream on a channel of its own: the handshake, what waits to be sent, and the one end. */
+class Connection<Item = never> {
+  readonly #address: string;
+  readonly #hello: Hello;
+  readonly #handlers: Handlers;
   readonly #timer: NodeJS.Timeout;
-  #channel: Channel | undefined;
-  #cancel: (() => void) | undefined;
-  #release: (() => void) | undefined;
+  #channel: Client | undefined;
+  #call: { cancel(): void } | undefined;
+  #outbox: Outbox<Item> | undefined;
   #welcomed = false;
   #ended = false;
 
-  constructor(address: string, onEnd: (error: RingkeepError) => void, options: OpenOptions | undefined) {
-    this.#onEnd = onEnd;
+  constructor(address: string, hello: Hello, handlers: Handlers, options: OpenOptions | undefined) {
+    this.#address = address;
+    this.#hello = hello;
+    this.#handlers = handlers;
     const timeoutMs = options?.connectTimeoutMs ?? CONNECT_TIMEOUT_MS;
     this.#timer = setTimeout(() => {
-      this.end(new RingkeepError('UNAVAILABLE', `${address} did not answer within ${timeoutMs} ms`));
+      this.#end(new RingkeepError('UNAVAILABLE', `${address} did not answer within ${timeoutMs} ms`));
     }, timeoutMs);
   }
 
@@ -58,82 +76,120 @@ class Link {
     return this.#ended;
   }
 
-  /** Hands over the open call: how to cancel it, and what to drop at the end. */
-  bind(channel: Channel, cancel: () => void, release?: () => void): void {
-    this.#channel = channel;
-    this.#cancel = cancel;
-    this.#release = release;
+  get bufferedBytes(): number {
+    return this.#outbox?.bytes ?? 0;
   }
 
-  /** Ends the link when the welcome is not for us. */
-  welcome(): void {
+  /** Sends the hello, and from then on only receives. */
+  download<Message extends Received>(
+    method: Method<Hello, Message>,
+    onMessage: (message: Message) => void,
+  ): this {
+    const { path, requestSerialize, responseDeserialize } = method;
+    return this.#dial((channel) => {
+      const call = channel.makeServerStreamRequest(path, requestSerialize, responseDeserialize, this.#hello);
+      this.#listen(call, onMessage);
+    });
+  }
+
+  /** Opens a stream both ways. */
+  exchange<Sent, Message extends Received>(
+    { path, requestSerialize, responseDeserialize }: Method<Sent, Message>,
+    { first, compose, ...bounds }: Upload<Item, NoInfer<Sent>>,
+    onMessage: (message: Message) => void,
+  ): this {
+    return this.#dial((channel) => {
+      const call = channel.makeBidiStreamRequest(path, requestSerialize, responseDeserialize);
+      const write = (items: Item[], taken: () => void) => call.write(compose(items), taken);
+      this.#outbox = new Outbox({ ...bounds, held: true, write });
+      this.#listen(call, onMessage);
+      call.write(first, () => {});
+    });
+  }
+
+  send(item: Item): boolean {
+    return this.#outbox?.push(item) ?? false;
+  }
+
+  /** Queues beyond the bound; for items whose number is bounded otherwise. */
+  sendUnbounded(item: Item): void {
+    this.#outbox?.pushUnbounded(item);
+  }
+
+  /** The other side has taken our hello. */
+  markWelcomed(): void {
     this.#welcomed = true;
     clearTimeout(this.#timer);
-  }
-
-  /** Ends it, once. The handler runs in a turn of its own. */
-  end(error: RingkeepError): void {
-    if (this.#ended) return;
-    this.#ended = true;
-    clearTimeout(this.#timer);
-    this.#cancel?.();
-    this.#channel?.close();
-    this.#release?.();
-    const outcome = this.#welcomed ? error.outcome : 'not_applied';
-    const told = outcome === error.outcome ? error : withOutcome(error);
-    setImmediate(() => this.#onEnd(told));
-  }
-
-  /** The call itself is over. */
-  over(error: RingkeepError | undefined): void {
-    this.end(error ?? new RingkeepError('UNAVAILABLE', 'the other side ended the stream', 'unknown'));
-  }
-
-  /** A Failure came; it is the last word. */
-  failed(failure: Failure): void {
-    this.end(fromFailure(failure));
+    this.#outbox?.release();
   }
 
   close(): void {
-    this.end(new RingkeepError('CLOSED', 'closed by the caller', 'unknown'));
+    this.#end(new RingkeepError('CLOSED', 'closed by the caller', 'unknown'));
   }
 
-  /** Checks a welcome. @returns whether it is good */
-  accept(welcome: Welcome, hello: Hello): boolean {
-    const refused = refuseWelcome(welcome, hello);
-    if (refused === undefined) {
-      this.welcome();
-      return true;
+  /** Runs `open`, or ends with its error (a malformed address). */
+  #dial(open: (channel: Client) => void): this {
+    try {
+      this.#channel = openChannel(this.#address);
+      open(this.#channel);
+    } catch (error) {
+      assert(error instanceof RingkeepError, `opening a connection threw ${String(error)}`);
+      this.#end(error);
     }
-    this.end(refused);
-    return false;
+    return this;
+  }
+
+  #listen<Message extends Received>(
+    call: ClientReadableStream<Message>,
+    onMessage: (message: Message) => void,
+  ): void {
+    this.#call = call;
+    call.on('data', (message: Message) => {
+      if (this.#ended) return;
+      // A Failure is the last word.
+      if (message.failure !== null) this.#end(fromFailure(message.failure));
+      else if (message.welcome && !this.#welcomed) this.#takeWelcome(message.welcome);
+      if (!this.#ended) onMessage(message);
+    });
+    // Told again as 'status'; without a listener it would be thrown.
+    call.on('error', () => {});
+    call.on('status', (status: StatusObject) => {
+      if (status.code !== Status.OK) this.#end(fromStatus(status));
+      else this.#end(new RingkeepError('UNAVAILABLE', 'the other side ended the stream', 'unknown'));
+    });
+  }
+
+  #takeWelcome(welcome: Welcome): void {
+    const refused = refuseWelcome(welcome, this.#hello);
+    if (refused !== undefined) return this.#end(refused);
+    this.markWelcomed();
+    this.#handlers.onWelcome?.(welcome);
+  }
+
+  /** Ends it, once. The handler runs in a turn of its own. */
+  #end(error: RingkeepError): void {
+    if (this.#ended) return;
+    this.#ended = true;
+    clearTimeout(this.#timer);
+    this.#call?.cancel();
+    this.#channel?.close();
+    this.#outbox?.close();
+    const told = this.#welcomed || error.outcome === 'not_applied' ? error : notApplied(error);
+    setImmediate(() => this.#handlers.onEnd(told));
   }
 }
 
 /** Ended before the welcome: nothing was sent. */
-function withOutcome(error: RingkeepError): RingkeepError {
-  const text = error.message.slice(error.code.length + 2);
-  return new RingkeepError(error.code, text, 'not_applied', {
+function notApplied(error: RingkeepError): RingkeepError {
+  return new RingkeepError(error.code, describe(error), 'not_applied', {
     cause: error,
     ...(error.retryAfterMs === undefined ? {} : { retryAfterMs: error.retryAfterMs }),
   });
 }
 
-/** Runs `open`, or ends the link with its error (a malformed address). */
-function opening(link: Link, open: () => void): void {
-  try {
-    open();
-  } catch (error) {
-    assert(error instanceof RingkeepError, `opening a connection threw ${String(error)}`);
-    link.end(error);
-  }
-}
+type RequestItem = Request | { readonly cancel: number } | { readonly credit: Credit };
 
-// ------------------------------------------------------------ KeyValue.Session
-
-type SessionItem = Request | { readonly cancel: number } | { readonly credit: Credit };
-
-function composeSession(items: SessionItem[]): ClientMessage {
+function composeRequests(items: RequestItem[]): ClientMessage {
   const message: ClientMessage = { hello: null, requests: [], cancels: [], credits: [] };
   for (const item of items) {
     if ('cancel' in item) message.cancels.push(item.cancel);
@@ -143,70 +199,12 @@ function composeSession(items: SessionItem[]): ClientMessage {
   return message;
 }
 
-function sizeOfSessionItem(item: SessionItem): number {
-  if ('cancel' in item) return 12;
-  return 'credit' in item ? sizeOfCredit(item.credit) : sizeOfRequest(item);
+function sizeOfRequestItem(item: RequestItem): number {
+  if ('cancel' in item) return CANCEL_BYTES;
+  return 'credit' in item ? CREDIT_BYTES : sizeOfRequest(item);
 }
 
-const openSession: Connector['openSession'] = (address, hello, handlers, options): Session => {
-  const link = new Link(address, (error) => handlers.onEnd(error), options);
-  let write: (message: ClientMessage, taken: () => void) => void = () => {};
-  const outbox = new Outbox<SessionItem>({
-    sizeOf: sizeOfSessionItem,
-    bytesMax: options?.sendBytesMax ?? SESSION_SEND_BYTES_MAX,
-    held: true,
-    write: (items, taken) => write(composeSession(items), taken),
-  });
-  opening(link, () => {
-    const channel = new Channel(address);
-    const call = channel.openStream(methods.session, {
-      onMessage: (message) => {
-        if (link.ended) return;
-        if (message.failure !== null) return link.failed(message.failure);
-        if (message.welcome !== null && !link.ready) {
-          if (!link.accept(message.welcome, hello)) return;
-          outbox.release();
-          handlers.onWelcome(message.welcome);
-        }
-        if (message.replies.length > 0 && !link.ended) handlers.onReplies(message.replies);
-        if (message.goaway && !link.ended) handlers.onGoaway();
-      },
-      onEnd: (error) => link.over(error),
-    });
-    link.bind(channel, call.cancel, () => outbox.close());
-    write = call.write;
-    call.write({ hello, requests: [], cancels: [], credits: [] }, () => {});
-  });
-  return {
-    get ready() {
-      return link.ready;
-    },
-    get bufferedBytes() {
-      return outbox.bytes;
-    },
-    send: (request) => !link.ended && outbox.push(request),
-    cancel: (id) => outbox.pushUnbounded({ cancel: id }),
-    credit: (id, replies) => outbox.pushUnbounded({ credit: { id, replies } }),
-    close: () => link.close(),
-  };
-};
-
-// ------------------------------------------------------------ Control.Attach
-
-function sizeOfNodePart(part: NodePart): number {
-  let size = 64;
-  for (const reply of part.sealReplies ?? []) {
-    size += 100 + 3 * (reply.replica.length + reply.reservationId.length);
-  }
-  for (const report of part.reports ?? []) {
-    size += 160 + 3 * (report.replica.length + report.reservationId.length + report.levelTarget.length);
-    size += sizeOfReplicas(report.voters) + sizeOfReplicas(report.previousVoters);
-    for (const learner of report.levelLearners) size += 8 + 3 * learner.length;
-  }
-  return size;
-}
-
-function composeNode(part: NodePart | undefined): NodeMessage {
+function composeNode([part]: NodePart[]): NodeMessage {
   return {
     hello: null,
     register: null,
@@ -218,144 +216,69 @@ function composeNode(part: NodePart | undefined): NodeMessage {
   };
 }
 
-const attachController: Connector['attachController'] = (
-  address,
-  hello,
-  first,
-  handlers,
-  options,
-): Attachment => {
-  const link = new Link(address, (error) => handlers.onEnd(error), options);
-  let write: (message: NodeMessage, taken: () => void) => void = () => {};
-  const outbox = new Outbox<NodePart>({
-    sizeOf: sizeOfNodePart,
-    bytesMax: options?.sendBytesMax ?? PUSH_SEND_BYTES_MAX,
-    messageItems: 1,
-    held: true,
-    write: (items, taken) => write(composeNode(items[0]), taken),
+function adminCaller(): AdminCaller {
+  const calls = Object.entries<AdminCall>(ADMIN_CALLS).map(([name, { calledAs = name, field, defaults }]) => {
+    const method = methods[name as AdminName] as Method<object, unknown>;
+    const call = (address: string, hello: Hello, ...rest: unknown[]) => {
+      const timeoutMs = rest.pop() as number;
+      const fields = field === undefined ? (rest[0] as object | undefined) : { [field]: rest[0] };
+      return callOnce(address, method, { ...defaults, ...fields, hello }, timeoutMs);
+    };
+    return [calledAs, call];
   });
-  opening(link, () => {
-    const channel = new Channel(address);
-    const call = channel.openStream(methods.attach, {
-      onMessage: (message) => {
-        if (link.ended) return;
-        if (message.failure !== null) return link.failed(message.failure);
-        if (message.welcome !== null && !link.ready) {
-          if (!link.accept(message.welcome, hello)) return;
-          outbox.release();
-          handlers.onWelcome(message.welcome);
-        }
-        const { topology, seals, prepares, addressCheck } = message;
-        const empty = topology === null && addressCheck === null && seals.length + prepares.length === 0;
-        if (!empty && !link.ended) handlers.onMessage(message);
-      },
-      onEnd: (error) => link.over(error),
-    });
-    link.bind(channel, call.cancel, () => outbox.close());
-    write = call.write;
-    call.write({ ...composeNode(undefined), hello, ...first }, () => {});
-  });
-  return {
-    get ready() {
-      return link.ready;
-    },
-    get bufferedBytes() {
-      return outbox.bytes;
-    },
-    send: (part) => !link.ended && outbox.push(part),
-    close: () => link.close(),
-  };
-};
-
-// ------------------------------------------------------------ downloads
-
-function subscription(link: Link): Subscription {
-  return {
-    get ready() {
-      return link.ready;
-    },
-    close: () => link.close(),
-  };
+  return Object.fromEntries(calls);
 }
-
-const watchTopology: Connector['watchTopology'] = (address, hello, handlers, options): Subscription => {
-  const link = new Link(address, (error) => handlers.onEnd(error), options);
-  opening(link, () => {
-    const channel = new Channel(address);
-    const call = channel.openDownload(methods.watch, hello, {
-      onMessage: (message) => {
-        if (link.ended) return;
-        if (message.failure !== null) return link.failed(message.failure);
-        if (message.topology === null) return;
-        // The server has checked the hello; the first topology is the welcome.
-        link.welcome();
-        handlers.onTopology(message.topology);
-      },
-      onEnd: (error) => link.over(error),
-    });
-    link.bind(channel, call.cancel);
-  });
-  return subscription(link);
-};
-
-const subscribePeer: Connector['subscribePeer'] = (address, hello, handlers, options): Subscription => {
-  const link = new Link(address, (error) => handlers.onEnd(error), options);
-  opening(link, () => {
-    const channel = new Channel(address);
-    const call = channel.openDownload(methods.subscribe, hello, {
-      onMessage: (batch) => {
-        if (link.ended) return;
-        if (batch.failure !== null) return link.failed(batch.failure);
-        if (batch.welcome !== null && !link.ready) {
-          if (!link.accept(batch.welcome, hello)) return;
-          handlers.onWelcome(batch.welcome);
-        }
-        if (batch.messages.length > 0 && !link.ended) handlers.onMessages(batch.messages);
-      },
-      onEnd: (error) => link.over(error),
-    });
-    link.bind(channel, call.cancel);
-  });
-  return subscription(link);
-};
-
-// ------------------------------------------------------------ administration
-
-async function once<T>(address: string, ask: (channel: Channel) => Promise<T>): Promise<T> {
-  const channel = new Channel(address);
-  try {
-    return await ask(channel);
-  } finally {
-    channel.close();
-  }
-}
-
-const NO_ORDER: Omit<MovesRequest, 'hello' | 'order'> = {
-  settings: null,
-  replicationFactor: 0,
-  node: '',
-  membership: 'NODE_MEMBER',
-  partition: 0,
-};
 
 /** The connections of contract.ts over gRPC. */
 export const grpcConnector: Connector = {
-  openSession,
-  watchTopology,
-  attachController,
-  subscribePeer,
-  adminStatus: (address, hello, timeoutMs) =>
-    once(address, (channel) => channel.unary(methods.status, { hello }, timeoutMs)),
-  giveUp: (address, hello, partitions, timeoutMs) =>
-    once(address, (channel) => channel.unary(methods.giveUp, { hello, partitions }, timeoutMs)),
-  hashPartition: (address, hello, partition, timeoutMs) =>
-    once(address, (channel) => channel.unary(methods.hashPartition, { hello, partition }, timeoutMs)),
-  setAck: (address, hello, change, timeoutMs) =>
-    once(address, (channel) => channel.unary(methods.setAck, { hello, ...change }, timeoutMs)),
-  moves: (address, hello, order, timeoutMs) =>
-    once(address, (channel) => channel.unary(methods.moves, { ...NO_ORDER, ...order, hello }, timeoutMs)),
-  hot: (address, hello, limit, timeoutMs) =>
-    once(address, (channel) => channel.unary(methods.hot, { hello, limit }, timeoutMs)),
-  scrub: (address, hello, order, timeoutMs) =>
-    once(address, (channel) => channel.unary(methods.scrub, { hello, ...order }, timeoutMs)),
+  ...adminCaller(),
+
+  openSession(address, hello, handlers, options) {
+    const connection = new Connection<RequestItem>(address, hello, handlers, options);
+    const upload = {
+      first: { ...composeRequests([]), hello },
+      compose: composeRequests,
+      sizeOf: sizeOfRequestItem,
+      bytesMax: options?.sendBytesMax ?? SESSION_SEND_BYTES_MAX,
+    };
+    connection.exchange(methods.session, upload, ({ replies, goaway }) => {
+      if (replies.length > 0) handlers.onReplies(replies);
+      if (goaway && !connection.ended) handlers.onGoaway();
+    });
+    return Object.assign(connection, {
+      cancel: (id: number) => connection.sendUnbounded({ cancel: id }),
+      credit: (id: number, replies: number) => connection.sendUnbounded({ credit: { id, replies } }),
+    });
+  },
+
+  attachController(address, hello, opening, handlers, options) {
+    const connection = new Connection<NodePart>(address, hello, handlers, options);
+    const upload = {
+      first: { ...composeNode([]), hello, ...opening },
+      compose: composeNode,
+      sizeOf: sizeOfNodePart,
+      bytesMax: options?.sendBytesMax ?? PUSH_SEND_BYTES_MAX,
+      messageItems: 1,
+    };
+    return connection.exchange(methods.attach, upload, (message) => {
+      const { topology, seals, prepares, addressCheck } = message;
+      if (topology || addressCheck || seals.length + prepares.length > 0) handlers.onMessage(message);
+    });
+  },
+
+  watchTopology(address, hello, handlers, options) {
+    const connection = new Connection(address, hello, handlers, options);
+    return connection.download(methods.watch, ({ topology }) => {
+      if (topology === null) return;
+      // The server has checked the hello; the first topology is the welcome.
+      connection.markWelcomed();
+      handlers.onTopology(topology);
+    });
+  },
+
+  subscribePeer(address, hello, handlers, options) {
+    return new Connection(address, hello, handlers, options).download(methods.subscribe, ({ messages }) => {
+      if (messages.length > 0) handlers.onMessages(messages);
+    });
+  },
 };

@@ -31,9 +31,11 @@ export function assertListenAllowed(address: Address, insecure: boolean): void {
 }
 
 /**
- * Checks a listen address before anything is made for it, so that a refused one leaves no trace.
+ * Checks a listen address before anything is made for it, so that a refused one leaves no trace. Returns it parsed.
  * @throws RingkeepError INVALID_ARGUMENT, INSECURE_LISTEN
  */
-export function checkListen(listen: string, insecure: boolean): void {
-  assertListenAllowed(parseAddress(listen, { listen: true }), insecure);
+export function checkListen(listen: string, insecure: boolean): Address {
+  const address = parseAddress(listen, { listen: true });
+  assertListenAllowed(address, insecure);
+  return address;
 }

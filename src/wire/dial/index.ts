@@ -3,6 +3,6 @@ export * from './address.ts';
 export { advertisedLoopback, checkOwnAddresses } from './advertised.ts';
 export { FAILURE_TRAILER } from './channel.ts';
 export { grpcConnector } from './connections.ts';
-export { assertListenAllowed, serverCredentials } from './credentials.ts';
-export { Outbox } from './outbox.ts';
+export { checkListen, serverCredentials } from './credentials.ts';
+export { Outbox, type OutboxOptions } from './outbox.ts';
 export { type ConnectionSignals, type Reconnecting, reconnecting } from './reconnecting.ts';

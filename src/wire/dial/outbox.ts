@@ -3,7 +3,7 @@
  * message, without waiting for another turn of the loop. It owns the queue, its
  * bounds and the byte count; how a message is composed and written is the caller's. One message set-up costs as much
  * as many operations, so this is where the throughput of streams comes from.
- * INVARIANT: at most `inTransportMax` messages are with the transport; everything else waits here, counted.
+ * INVARIANT: at most IN_TRANSPORT_MAX messages are with the transport; everything else waits here, counted.
  * INVARIANT: `bytes` counts what was pushed and not yet taken by the transport; `push` refuses beyond `bytesMax`.
  * Items leave in the order pushed.
  */
@@ -53,11 +53,6 @@ export class Outbox<T> {
   /** Bytes pushed and not yet taken by the transport. */
   get bytes(): number {
     return this.#bytes;
-  }
-
-  /** Nothing waits and nothing is with the transport. */
-  get empty(): boolean {
-    return this.#items.length === 0 && this.#inTransport === 0;
   }
 
   /**

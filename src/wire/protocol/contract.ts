@@ -1,35 +1,26 @@
 /**
  * What the wire offers to the rest of Ringkeep, without a transport in it: connections that a process opens
- * (`Connector`) and services that it answers (`Services`). Two implementations: gRPC in this folder, and an in-memory
+ * (`Connector`) and services that it answers (`Services`). Two implementations: gRPC in dial/ and server/, and an in-memory
  * twin for tests.
  * INVARIANT: no handler is called from inside a call of yours; every handler call is its own event.
  * INVARIANT: after `onWelcome`/`onSession`/... exactly one `onEnd` follows, whoever ended it, and nothing after it.
  * Array arguments belong to the callee; decoded bytes are views of the received message (copy what is kept).
  */
 import type { RingkeepError } from '../../common/errors.ts';
-import type { AckDefaults, Topology } from '../../common/topology.ts';
+import type { Topology } from '../../common/topology.ts';
+import type { AdminCaller, AdminHandlerFor } from './admin-calls.ts';
 import type {
-  GiveUpReply,
-  HashReply,
-  HotReply,
-  MovesReply,
-  MovesRequest,
-  ScrubReply,
-  StatusReply,
-} from './admin-messages.ts';
-import type {
-  AckName,
   ControllerMessage,
   Credit,
   Hello,
   NodeMessage,
+  PeerMessage,
   Register,
   ReplicaReport,
   Reply,
   Request,
   Welcome,
 } from './messages.ts';
-import type { PeerMessage } from './peer-messages.ts';
 
 // ------------------------------------------------------------ connections that this process opens
 
@@ -67,7 +58,7 @@ export interface Session {
   readonly bufferedBytes: number;
   /**
    * Queues a request; everything queued in one callback of the event loop leaves as one message.
-   * @returns false when the bound is reached or the session has ended: the request was not sent
+   * @returns false when the bound is reached or the stream has ended: the request was not sent
    * @throws RingkeepError MESSAGE_TOO_LARGE
    */
   send(request: Request): boolean;
@@ -124,7 +115,7 @@ export interface Subscription {
 }
 
 /** Opens connections. Each is one channel of its own; reconnecting is the caller's (see reconnecting.ts). */
-export interface Connector {
+export interface Connector extends AdminCaller {
   /** Opens KeyValue.Session on a node or router. Never throws for network reasons: `onEnd` tells. */
   openSession(address: string, hello: Hello, handlers: SessionHandlers, options?: OpenOptions): Session;
   /** Opens TopologyService.Watch on a node or router. */
@@ -144,25 +135,6 @@ export interface Connector {
     handlers: SubscribeHandlers,
     options?: OpenOptions,
   ): Subscription;
-  /** Asks a node or router for its status. Rejects with RingkeepError. */
-  adminStatus(address: string, hello: Hello, timeoutMs: number): Promise<StatusReply>;
-  /** Asks a node for the hash of a partition's rows. Rejects with RingkeepError. */
-  hashPartition(address: string, hello: Hello, partition: number, timeoutMs: number): Promise<HashReply>;
-  /** Has a node give up the keys that it has lost of partitions. Rejects with RingkeepError. */
-  giveUp(
-    address: string,
-    hello: Hello,
-    partitions: readonly number[],
-    timeoutMs: number,
-  ): Promise<GiveUpReply>;
-  /** Sets a default acknowledgement level on a router; see `AdminHandler.setAck`. Rejects with RingkeepError. */
-  setAck(address: string, hello: Hello, change: AckChange, timeoutMs: number): Promise<AckDefaults>;
-  /** Asks a router for something of moves; see `AdminHandler.moves`. Rejects with RingkeepError. */
-  moves(address: string, hello: Hello, order: MovesCall, timeoutMs: number): Promise<MovesReply>;
-  /** Asks a node or a router what is asked for most; see `AdminHandler.hot`. Rejects with RingkeepError. */
-  hot(address: string, hello: Hello, limit: number, timeoutMs: number): Promise<HotReply>;
-  /** Begins a scrub, or asks how one stands; see `AdminHandler.scrub`. Rejects with RingkeepError. */
-  scrub(address: string, hello: Hello, order: ScrubOrder, timeoutMs: number): Promise<ScrubReply>;
 }
 
 // ------------------------------------------------------------ services that this process answers
@@ -221,7 +193,7 @@ export interface SessionSink {
 }
 
 export interface KeyValueHandler {
-  /** @throws RingkeepError to refuse the session */
+  /** @throws RingkeepError to refuse the stream */
   onSession(peer: Peer, connection: SessionConnection): SessionSink;
 }
 
@@ -259,40 +231,8 @@ export interface ReplicationHandler {
   onSubscribe(peer: Peer, push: PeerPush): EndSink;
 }
 
-/** A default acknowledgement level of a keyspace, or with the empty name of the cluster. ACK_DEFAULT: none is set. */
-export interface AckChange {
-  readonly keyspace: string;
-  readonly ack: AckName;
-}
-
-/** What is asked for of moves; what an order does not need is left out. */
-export type MovesCall = Pick<MovesRequest, 'order'> & Partial<Omit<MovesRequest, 'hello' | 'order'>>;
-
-/** `run` 0 begins one of these partitions, or of all; another tells how that one stands. */
-export interface ScrubOrder {
-  readonly run: number;
-  readonly partitions: readonly number[];
-}
-
-export interface AdminHandler {
-  /** Rejects with RingkeepError. */
-  status(peer: Peer): Promise<StatusReply>;
-  /** Rejects with RingkeepError. */
-  hashPartition(peer: Peer, partition: number): Promise<HashReply>;
-  /** Of nodes only. Resolves once it is durable. Rejects with RingkeepError. */
-  giveUp?(peer: Peer, partitions: readonly number[]): Promise<GiveUpReply>;
-  /** Resolves with all defaults once the change is durable. The change is decoded, not validated. Rejects with RingkeepError. */
-  setAck(peer: Peer, change: AckChange): Promise<AckDefaults>;
-  /** Resolves with how moves stand, once a change is durable. The request is decoded, not validated. Rejects with RingkeepError. */
-  moves(peer: Peer, request: MovesRequest): Promise<MovesReply>;
-  /** Resolves with what is asked for most: at most `limit` keys and partitions, 0: 10. Rejects with RingkeepError. */
-  hot(peer: Peer, limit: number): Promise<HotReply>;
-  /**
-   * Resolves at once with what is known so far. Rejects with RingkeepError, INVALID_ARGUMENT for a run that is not known. Callers that
-   * speak an earlier version than SCRUB_PROTOCOL are refused with VERSION_MISMATCH before.
-   */
-  scrub(peer: Peer, order: ScrubOrder): Promise<ScrubReply>;
-}
+/** Answers the calls of admin-calls.ts. */
+export type AdminHandler = AdminHandlerFor<Peer>;
 
 /** What a server answers; what is left out is answered as unimplemented. */
 export interface Services {

@@ -1,6 +1,6 @@
 /**
  * Operating errors on the wire: RingkeepError to the `Failure` message of proto/ringkeep.proto and back.
- * It does not know how a Failure travels (in a stream message, or in the trailer of a unary call): src/common/wire does.
+ * It does not know how a Failure travels (in a stream message, or in the trailer of a unary call): dial/ and server/ do.
  * INVARIANT: what is not a RingkeepError crosses the wire as INTERNAL with outcome `unknown`, its text withheld.
  */
 import {

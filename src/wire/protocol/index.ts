@@ -1,13 +1,12 @@
 /** What processes say to each other: the messages, their versions and sizes, and the contract of a connection. Pure. */
-export * from './admin-messages.ts';
+export * from './admin-calls.ts';
 export * from './batch-items.ts';
 export * from './contract.ts';
 export * from './failure.ts';
 export * from './handshake.ts';
-export * from './held-bytes.ts';
+export * from './hot-figures.ts';
 export * from './hot-totals.ts';
 export * from './messages.ts';
-export * from './peer-messages.ts';
 export * from './read-view-id.ts';
 export * from './reads.ts';
 export * from './salt-hints.ts';

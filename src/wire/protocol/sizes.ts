@@ -1,11 +1,12 @@
 /**
- * Upper estimates of encoded sizes, for closing messages and for counting unsent bytes. Cheaper than encoding twice.
- * INVARIANT: never less than the encoding (a test compares), so that a message that fits here fits the transport.
+ * What messages weigh, for all who bound them: upper estimates of encoded sizes, by which messages are closed and unsent bytes counted
+ * (cheaper than encoding twice), and what a request holds in memory.
+ * INVARIANT: an estimate is never less than the encoding (a test compares), so that a message that fits here fits the transport.
  */
 import { NO_BYTES } from '../../common/bytes.ts';
-import type { Replica } from '../../common/topology.ts';
-import type { Changes, Credit, Reply, Request, Rows, Salts, Value } from './messages.ts';
-import type { PeerMessage } from './peer-messages.ts';
+import type { Replica, Topology } from '../../common/topology.ts';
+import type { ControllerPart, NodePart } from './contract.ts';
+import type { Changes, PeerMessage, Reply, Request, Rows, Salts, Value } from './messages.ts';
 
 /** A varint of at most ten bytes and its tag. */
 const NUMBER = 12;
@@ -41,9 +42,23 @@ export function sizeOfRequest(request: Request): number {
   return size;
 }
 
-/** Returns at least the encoded bytes of a credit within its message. */
-export function sizeOfCredit(_credit: Credit): number {
-  return NESTED + 2 * NUMBER;
+/** At least the encoded bytes of a cancel within its message. */
+export const CANCEL_BYTES = NUMBER;
+/** At least the encoded bytes of a credit within its message. */
+export const CREDIT_BYTES = NESTED + 2 * NUMBER;
+
+/** What an operation of a batch weighs in memory beside its key and value. */
+const ITEM_HELD_BYTES = 400;
+
+/** Returns what a request holds in memory beside its fixed cost: keys, values, and the objects of a batch. */
+export function heldBytes({ key, put, batch, idempotencyKey, scan, watch }: Request): number {
+  let size = key.length + (put?.value.length ?? 0) + (idempotencyKey?.length ?? 0);
+  const range = scan ?? watch;
+  if (range) size += (range.from?.length ?? 0) + (range.to?.length ?? 0) + (scan?.cursor.length ?? 0);
+  for (const item of batch?.items ?? []) {
+    size += item.key.length + (item.put?.value.length ?? 0) + ITEM_HELD_BYTES;
+  }
+  return size;
 }
 
 function sizeOfRows(rows: Rows): number {
@@ -86,8 +101,7 @@ export function sizeOfReply(reply: Reply): number {
   return size;
 }
 
-/** Returns at least the encoded bytes of replicas. */
-export function sizeOfReplicas(replicas: readonly Replica[]): number {
+function sizeOfReplicas(replicas: readonly Replica[]): number {
   let size = 0;
   for (const replica of replicas) size += NESTED + text(replica.id) + text(replica.node);
   return size;
@@ -130,6 +144,50 @@ export function sizeOfPeerMessage(message: PeerMessage): number {
     size += text(message.snapshotOffer.snapshot) + 3 * NUMBER;
   } else {
     size += 9 * NUMBER;
+  }
+  return size;
+}
+
+/** Estimates the encoded bytes of a topology. */
+export function sizeOfTopology(topology: Topology): number {
+  let size = 104 + 3 * topology.clusterId.length;
+  for (const { keyspace } of topology.acks?.keyspaces ?? []) size += 16 + 3 * keyspace.length;
+  for (const node of topology.nodes) {
+    const texts = node.id + node.incarnation + node.address + node.clientAddress + node.zone + node.reason;
+    size += 100 + 3 * texts.length;
+  }
+  for (const record of topology.records) {
+    size += 140 + 3 * record.reservationId.length;
+    size += sizeOfReplicas(record.voters) + sizeOfReplicas(record.previousVoters);
+    size += sizeOfReplicas(record.learners);
+    if (record.leader !== null) size += NESTED + text(record.leader.replica) + text(record.leader.node);
+  }
+  return size;
+}
+
+/** Estimates the encoded bytes of a message to a node. */
+export function sizeOfControllerPart(part: ControllerPart): number {
+  let size = 16 + (part.topology ? sizeOfTopology(part.topology) : 0);
+  for (const seal of part.seals ?? []) {
+    size += 80 + 3 * (seal.replica.length + seal.reservationId.length);
+    size += sizeOfReplicas(seal.voters) + sizeOfReplicas(seal.previousVoters);
+  }
+  for (const prepare of part.prepares ?? []) size += 48 + 3 * prepare.target.length;
+  if (part.addressCheck)
+    size += 16 + 3 * (part.addressCheck.address.length + part.addressCheck.trouble.length);
+  return size;
+}
+
+/** Estimates the encoded bytes of a message to a controller. */
+export function sizeOfNodePart(part: NodePart): number {
+  let size = 64;
+  for (const reply of part.sealReplies ?? []) {
+    size += 100 + 3 * (reply.replica.length + reply.reservationId.length);
+  }
+  for (const report of part.reports ?? []) {
+    size += 160 + 3 * (report.replica.length + report.reservationId.length + report.levelTarget.length);
+    size += sizeOfReplicas(report.voters) + sizeOfReplicas(report.previousVoters);
+    for (const learner of report.levelLearners) size += 8 + 3 * learner.length;
   }
   return size;
 }

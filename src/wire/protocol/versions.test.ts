@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { PROTOCOL_MAX } from '../../common/limits.ts';
-import type { PeerMessage, Scrub } from './peer-messages.ts';
+import type { PeerMessage, Scrub } from './messages.ts';
 import { spokenAt } from './versions.ts';
 
 const NOTHING: Scrub = { index: 0, hash: '', damaged: false, underWay: 0, rows: 0, bytes: 0 };

@@ -14,12 +14,9 @@
  * empty hashes of two damaged replicas would be a quorum against the good one.
  */
 import { PROTOCOL_MIN, RANGE_PROTOCOL, SALT_PROTOCOL, SCRUB_PROTOCOL } from '../../common/limits.ts';
-import type { Request, ScanOperation } from './messages.ts';
-import type { PeerMessage } from './peer-messages.ts';
+import type { PeerMessage, Request, ScanOperation } from './messages.ts';
 
-const SALT_BODIES: ReadonlySet<PeerMessage['body']> = new Set([
-  ...(['copyOrder', 'copyReply', 'counterOrder', 'counterReply'] as const),
-]);
+const SALT_BODIES = new Set<PeerMessage['body']>(['copyOrder', 'copyReply', 'counterOrder', 'counterReply']);
 
 /** Returns what is sent in the place of a message where `protocol` is spoken: itself, something less, or null for nothing. */
 export function spokenAt(protocol: number, message: PeerMessage): PeerMessage | null {
@@ -31,15 +28,8 @@ export function spokenAt(protocol: number, message: PeerMessage): PeerMessage | 
 }
 
 /** Whether a scan asks for more than the next rows of a keyspace: who does not know that would pass over it, and tell too much. */
-function isRanged({
-  from,
-  to,
-  reverse,
-  rowsMax,
-  content = 'SCAN_ROWS',
-  view,
-  viewUse = 'VIEW_NONE',
-}: ScanOperation): boolean {
+function isRanged(scan: ScanOperation): boolean {
+  const { from, to, reverse, rowsMax, content = 'SCAN_ROWS', view, viewUse = 'VIEW_NONE' } = scan;
   const isBounded = Boolean(from?.length) || Boolean(to?.length) || Boolean(rowsMax);
   return isBounded || reverse === true || content !== 'SCAN_ROWS' || Boolean(view) || viewUse !== 'VIEW_NONE';
 }

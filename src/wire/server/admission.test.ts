@@ -79,7 +79,7 @@ describe('a fair share', () => {
     for (const flood of floods.slice(3)) bench.open(flood, 2_000);
     bench.pass(3);
     // A quarter of 72 is less than 4 for each of seven.
-    for (const flood of floods) expect(bench.shares.limitOf(flood)).toBe(4);
+    for (const flood of floods) expect(flood.limit).toBe(4);
   });
 
   it('does not shrink where everybody wants much', () => {
@@ -111,7 +111,7 @@ describe('a fair share', () => {
       }
       bench.pass(1);
     }
-    expect(bench.shares.limitOf(bulk)).toBe(8);
+    expect(bulk.limit).toBe(8);
   });
 
   it('is one for all streams of a connection, until the last of them has left', () => {
@@ -129,7 +129,7 @@ describe('a fair share', () => {
     shares.leave(stream);
     expect(second.mayStart(bench.now)).toBe(false);
     shares.leave(second);
-    expect(shares.isAlone(other)).toBe(true);
+    expect(other.isAlone).toBe(true);
     expect(shares.join('a connection', 1, true).mayStart(bench.now)).toBe(true);
   });
 
@@ -141,9 +141,9 @@ describe('a fair share', () => {
     bench.end(first, tickets);
     expect(bench.open(second, 100)).toHaveLength(8);
     bench.pass(1);
-    expect(bench.shares.isAlone(second)).toBe(false);
+    expect(second.isAlone).toBe(false);
     bench.pass(2);
-    expect(bench.shares.isAlone(second)).toBe(true);
+    expect(second.isAlone).toBe(true);
     expect(bench.fill(second, 92)).toHaveLength(92);
   });
 

@@ -1,15 +1,282 @@
 /**
- * How much of a server's work each connection may have in progress at a time, so that one that floods makes itself wait
- * and not the others: every answer takes about as long as what is in progress in front of it, anywhere in the cluster.
- * So a connection that has more open than is usual beside it (*heavy*) may have in progress what is typical, or its part of
- * a quarter of what all those have that are not heavy; where all want much, much is typical. What is longer than that part it
- * pays for with a pause, as if it had been done piece by piece. One that takes more than its credit has one thing at a time.
- * Alone, a connection is not limited, and clients that ask for little do not wait here. Pure; times are monotonic ms.
- * INVARIANT: a connection with nothing in progress may start something once its pause is over: nobody starves.
- * INVARIANT: work counts for one to two periods only. What takes longer waits for something else (a failover) than for
- * its turn, and must not keep its connection from everything else.
+ * Admission control: whether a request starts now, waits or is refused, so that no client takes a server's time or memory from the
+ * others. `OpenRequests` decides it for one stream, by its connection's `Share` and by the `ServerLoad`. It knows ids, sizes and
+ * deadlines of requests, and which are reads; not more of their meaning. Pure; times are monotonic ms.
+ * INVARIANT: requests start in the order in which they came; what waits has not been seen by the handler, so ending it
+ * here is always `not_applied`.
+ * INVARIANT: at most 2 * inFlightMax requests are with the handler; beyond inFlightMax nothing more is read, and what
+ * still arrives in a message already read is refused with OVERLOADED, unseen by the handler.
+ * INVARIANT: a client that sends and does not read is not read either beyond replyBytesMax of unsent replies. Its reads
+ * start as far as their answers should fit into STREAM_REPLY_ROOM times that (reply-room.ts); what fits into neither
+ * STREAM_REPLY_OVERRUN times that nor its part of what the server has left is refused when it is answered.
+ * Clients that keep to the credit in Welcome, and to STREAM_WAITING_BYTES_MAX while the server is busy with others, are
+ * never paused for it, so their cancels and credits always get through.
  */
-import { assert } from '../../common/errors.ts';
+import { assert, RingkeepError } from '../../common/errors.ts';
+import {
+  ITEM_BYTES_MAX,
+  ROUTER_REPLY_FACTOR,
+  ROUTER_SHARE_WEIGHT,
+  STREAM_REPLY_OVERRUN,
+  STREAM_REPLY_ROOM,
+} from '../../common/limits.ts';
+import {
+  type Credit,
+  heldBytes,
+  type Reply,
+  type Request,
+  sizeOfReply,
+  sizeOfRequest,
+} from '../protocol/index.ts';
+import { overloaded, type StreamLimits } from './bounds.ts';
+import { ReplyRoom } from './reply-room.ts';
+
+/** Of the reply bytes that the server has left, the part that one stream may hold unread. */
+const FREE_REPLY_PART = 1 / 2;
+
+/** What all streams and calls of a server hold together. */
+export class ServerLoad {
+  readonly shares = new FairShares();
+  #replyBytes = 0;
+  #waitingBytes = 0;
+
+  /** Of replies that are not sent yet. */
+  get replyBytes(): number {
+    return this.#replyBytes;
+  }
+
+  accountReplies(bytes: number): void {
+    this.#replyBytes += bytes;
+    assert(this.#replyBytes >= 0, 'more reply bytes were sent than queued');
+  }
+
+  /** Of requests that wait for their stream's share. */
+  get waitingBytes(): number {
+    return this.#waitingBytes;
+  }
+
+  accountWaiting(bytes: number): void {
+    this.#waitingBytes += bytes;
+    assert(this.#waitingBytes >= 0, 'more requests went on than waited');
+  }
+}
+
+interface Waiting {
+  readonly request: Request;
+  readonly bytes: number;
+  /** Monotonic, ms. */
+  readonly since: number;
+  /** Told while it waited. */
+  credits: number;
+}
+
+/** What `resume` found. */
+interface Resumed {
+  /** To be handed on, with the time that they have left. */
+  readonly requests: Request[];
+  readonly credits: Credit[];
+  /** Ids of those whose time ran out here. */
+  readonly late: number[];
+}
+
+function isRead({ operation }: Request): boolean {
+  return operation === 'get' || operation === 'scan';
+}
+
+function unitsOfRequest(request: Request): number {
+  // It waits for news most of the time, and must not take the place of work.
+  return request.operation === 'watch' ? 0 : unitsOf(heldBytes(request));
+}
+
+/** The requests of one stream that have no end mark yet: those with the handler, and those that wait for a share or for room. */
+export class OpenRequests {
+  readonly #limits: StreamLimits;
+  readonly #load: ServerLoad;
+  /** Bytes of answers that the client has not read. */
+  readonly #unread: () => number;
+  readonly #started = new Map<number, Ticket>();
+  /** Those of `#started` that read. */
+  readonly #reads = new Set<number>();
+  readonly #waiting = new Map<number, Waiting>();
+  #waitingBytes = 0;
+  #share: Share;
+  #room: ReplyRoom;
+  #replyFactor = 1;
+  /** What `#load` has been told of this stream. */
+  #accountedReplies = 0;
+  #accountedWaiting = 0;
+
+  constructor(limits: StreamLimits, load: ServerLoad, connection: string, unread: () => number) {
+    this.#limits = limits;
+    this.#load = load;
+    this.#unread = unread;
+    this.#share = load.shares.join(connection, 1, true);
+    this.#room = new ReplyRoom(STREAM_REPLY_ROOM * limits.replyBytesMax);
+  }
+
+  /** Gives the stream the bounds of a router, which shares its work out among its own clients already. Before any request. */
+  widenForRouter(connection: string): void {
+    this.#load.shares.leave(this.#share);
+    this.#share = this.#load.shares.join(connection, ROUTER_SHARE_WEIGHT, false);
+    this.#replyFactor = ROUTER_REPLY_FACTOR;
+    this.#room = new ReplyRoom(ROUTER_REPLY_FACTOR * STREAM_REPLY_ROOM * this.#limits.replyBytesMax);
+  }
+
+  get size(): number {
+    return this.#started.size + this.#waiting.size;
+  }
+
+  has(id: number): boolean {
+    return this.#started.has(id) || this.#waiting.has(id);
+  }
+
+  /** Why a request cannot even wait; empty when it can. */
+  refusal(request: Request, now: number): string {
+    if (this.size >= 2 * this.#limits.inFlightMax) return 'more requests than the stream has credit for';
+    if (this.mayStart(request, now)) return '';
+    const waiting = this.#load.waitingBytes - this.#accountedWaiting + this.#waitingBytes;
+    const full = waiting + sizeOfRequest(request) > this.#limits.serverWaitingBytesMax;
+    return full ? 'too many requests wait for their turn' : '';
+  }
+
+  /** What is told instead of a reply that is too long, or that the client does not read; null: the reply itself. */
+  refuseReply(reply: Reply): RingkeepError | null {
+    if (!reply.value && !reply.rows && !reply.changes) return null;
+    if (sizeOfReply(reply) > ITEM_BYTES_MAX)
+      return new RingkeepError('MESSAGE_TOO_LARGE', 'the reply does not fit into a message');
+    // A part of what is free: those who read get through, however many there are who do not.
+    const free = (this.#limits.serverReplyBytesMax - this.#load.replyBytes) * FREE_REPLY_PART;
+    const allowed = Math.min(this.#replyFactor * STREAM_REPLY_OVERRUN * this.#limits.replyBytesMax, free);
+    return this.#unread() <= allowed ? null : overloaded('replies are not read fast enough');
+  }
+
+  /** Tells the server's load what the stream holds now. @returns whether more of it may be read */
+  account(): boolean {
+    const { inFlightMax, waitingBytesMax, replyBytesMax } = this.#limits;
+    const unread = this.#unread();
+    this.#load.accountReplies(unread - this.#accountedReplies);
+    this.#accountedReplies = unread;
+    this.#load.accountWaiting(this.#waitingBytes - this.#accountedWaiting);
+    this.#accountedWaiting = this.#waitingBytes;
+    this.#share.overdrawn = this.size > inFlightMax;
+    return !this.#share.overdrawn && this.#waitingBytes <= waitingBytesMax && unread <= replyBytesMax;
+  }
+
+  /** Whether a request that has just come may go on at once. */
+  mayStart(request: Request, now: number): boolean {
+    return this.#waiting.size === 0 && this.#hasRoom(request, now);
+  }
+
+  /** Whether `resume` would find anything. */
+  mayResume(now: number): boolean {
+    for (const { request } of this.#waiting.values()) return this.#hasRoom(request, now);
+    return false;
+  }
+
+  #hasRoom(request: Request, now: number): boolean {
+    return this.#share.mayStart(now) && (!isRead(request) || this.#room.mayStart(this.#unread()));
+  }
+
+  /** Opens a request that is handed on now. */
+  start(request: Request, now: number): void {
+    this.#share.enter(unitsOfRequest(request), now);
+    this.#begin(request, now);
+  }
+
+  #begin(request: Request, now: number): void {
+    this.#started.set(request.id, this.#share.start(unitsOfRequest(request), now));
+    if (!isRead(request)) return;
+    this.#reads.add(request.id);
+    this.#room.expect();
+  }
+
+  /** Opens a request that has to wait. */
+  wait(request: Request, now: number): void {
+    const bytes = sizeOfRequest(request);
+    this.#share.enter(unitsOfRequest(request), now);
+    this.#waiting.set(request.id, { request, bytes, since: now, credits: 0 });
+    this.#waitingBytes += bytes;
+  }
+
+  /** Takes what may go on now out of the queue, at most so many. */
+  resume(now: number, most: number): Resumed {
+    const resumed: Resumed = { requests: [], credits: [], late: [] };
+    for (const [id, { request, since, credits }] of this.#waiting) {
+      if (!this.#hasRoom(request, now) || resumed.requests.length >= most) break;
+      this.#leave(id);
+      const left = request.timeLeftMs - Math.ceil(now - since);
+      // Zero asks for the default time.
+      if (request.timeLeftMs > 0 && left < 1) {
+        this.#share.withdraw(unitsOfRequest(request), now);
+        resumed.late.push(id);
+        continue;
+      }
+      if (request.timeLeftMs > 0) request.timeLeftMs = left;
+      this.#begin(request, now);
+      resumed.requests.push(request);
+      if (credits > 0) resumed.credits.push({ id, replies: credits });
+    }
+    return resumed;
+  }
+
+  /** Closes a request that waits; false if it does not. */
+  withdraw(id: number, now: number): boolean {
+    const request = this.#leave(id);
+    if (request === undefined) return false;
+    this.#share.withdraw(unitsOfRequest(request), now);
+    return true;
+  }
+
+  /** Takes a request out of the queue, if it is there. */
+  #leave(id: number): Request | undefined {
+    const waiting = this.#waiting.get(id);
+    if (waiting === undefined) return undefined;
+    this.#waiting.delete(id);
+    this.#waitingBytes -= waiting.bytes;
+    assert(this.#waitingBytes >= 0, 'a request waits once');
+    return waiting.request;
+  }
+
+  /** Keeps a credit for a request that waits; false if it does not. */
+  credit({ id, replies }: Credit): boolean {
+    const waiting = this.#waiting.get(id);
+    if (waiting === undefined) return false;
+    waiting.credits += replies;
+    return true;
+  }
+
+  /** Closes a request that was handed on with its last answer. */
+  end(reply: Reply, now: number): void {
+    const { id } = reply;
+    const ticket = this.#started.get(id);
+    if (ticket === undefined) return;
+    this.#started.delete(id);
+    const read = this.#reads.delete(id);
+    const bytes = read ? sizeOfReply(reply) : 0;
+    // What has waited for news has done no work.
+    this.#share.end(ticket, ticket.units === 0 ? 0 : unitsOf(bytes), now);
+    // A refusal tells nothing of how long the next answer will be.
+    if (read) this.#room.answered(reply.failure ? null : bytes);
+  }
+
+  isStarted(id: number): boolean {
+    return this.#started.has(id);
+  }
+
+  /** The stream has ended: forgets everything. */
+  close(now: number): void {
+    for (const ticket of this.#started.values()) this.#share.end(ticket, 0, now);
+    for (const { request } of this.#waiting.values()) this.#share.withdraw(unitsOfRequest(request), now);
+    this.#started.clear();
+    this.#reads.clear();
+    this.#room.clear();
+    this.#waiting.clear();
+    this.#waitingBytes = 0;
+    this.#load.shares.leave(this.#share);
+  }
+}
+
+// ------------------------------------------------------------ shares of connections
 
 /** Units that heavy connections together have in progress at least, and that make nobody heavy. */
 const HEAVY_UNITS = 8;
@@ -45,15 +312,36 @@ function weightedMedian(entries: { readonly value: number; readonly weight: numb
   return 0;
 }
 
-/** What the connections of one server share. */
-export class FairShares {
-  generation = 0;
+/** What every share is measured against. */
+interface Contention {
+  /** Periods that have passed. */
+  generation: number;
   /** Active connections: they have something open, or had within the last two periods. */
-  readonly #active = new Set<Share>();
+  readonly active: Set<Share>;
+  /** Units per weight: what a connection may have open and not be heavy, and what a heavy one may have in progress. */
+  usual: number;
+  heavyPart: number;
+}
+
+/**
+ * How much of a server's work each connection may have in progress at a time, so that one that floods makes itself wait
+ * and not the others: every answer takes about as long as what is in progress in front of it, anywhere in the cluster.
+ * So a connection that has more open than is usual beside it (*heavy*) may have in progress what is typical, or its part of
+ * a quarter of what all those have that are not heavy; where all want much, much is typical. What is longer than that part it
+ * pays for with a pause, as if it had been done piece by piece. One that takes more than its credit has one thing at a time.
+ * Alone, a connection is not limited, and clients that ask for little do not wait here.
+ * INVARIANT: a connection with nothing in progress may start something once its pause is over: nobody starves.
+ * INVARIANT: work counts for one to two periods only. What takes longer waits for something else (a failover) than for
+ * its turn, and must not keep its connection from everything else.
+ */
+export class FairShares {
+  readonly #all: Contention = {
+    generation: 0,
+    active: new Set(),
+    usual: HEAVY_UNITS,
+    heavyPart: HEAVY_UNITS,
+  };
   readonly #byConnection = new Map<string, { readonly share: Share; streams: number }>();
-  /** Units per weight: what the typical connection has open, and what a heavy one may have in progress. */
-  #typical = 0;
-  #heavyPart = HEAVY_UNITS;
 
   /**
    * Returns the share of a connection for one more stream of it; `leave` when that ends. One that carries many clients has
@@ -66,7 +354,7 @@ export class FairShares {
       known.streams += 1;
       return known.share;
     }
-    const share = new Share(this, name, weight, limited);
+    const share = new Share(this.#all, name, weight, limited);
     this.#byConnection.set(name, { share, streams: 1 });
     return share;
   }
@@ -78,51 +366,27 @@ export class FairShares {
     known.streams -= 1;
     if (known.streams > 0) return;
     this.#byConnection.delete(share.name);
-    this.#active.delete(share);
+    this.#all.active.delete(share);
   }
 
   /** A period is over. */
   tick(now: number): void {
-    this.generation += 1;
-    for (const share of this.#active) {
+    this.#all.generation += 1;
+    for (const share of this.#all.active) {
       share.closePeriod(now);
-      if (share.idle) this.#active.delete(share);
+      if (share.idle) this.#all.active.delete(share);
     }
-    const shares = [...this.#active];
-    this.#typical = weightedMedian(shares.map(({ demand, weight }) => ({ value: demand / weight, weight })));
+    const shares = [...this.#all.active];
+    const typical = weightedMedian(shares.map(({ demand, weight }) => ({ value: demand / weight, weight })));
+    this.#all.usual = Math.max(2 * typical, HEAVY_UNITS);
     let lightUnits = 0;
     let heavyWeight = 0;
     for (const share of shares) {
-      if (this.isHeavy(share)) heavyWeight += share.weight;
+      if (share.isHeavy) heavyWeight += share.weight;
       else lightUnits += share.demand;
     }
     const part = Math.max(HEAVY_UNITS, lightUnits / 4) / Math.max(1, heavyWeight);
-    this.#heavyPart = Math.max(this.#typical, part);
-  }
-
-  /** Whether it has more open than is usual. */
-  isHeavy({ demand, weight }: Share): boolean {
-    return demand > weight * this.#usual;
-  }
-
-  get #usual(): number {
-    return Math.max(2 * this.#typical, HEAVY_UNITS);
-  }
-
-  /** Units that a connection may have in progress beside others. */
-  limitOf(share: Share): number {
-    if (share.overdrawn) return OVERDRAWN_UNITS;
-    return share.weight * (this.isHeavy(share) ? this.#heavyPart : Math.max(this.#usual, this.#heavyPart));
-  }
-
-  /** Whether no other connection is active. */
-  isAlone(share: Share): boolean {
-    return this.#active.size === (this.#active.has(share) ? 1 : 0);
-  }
-
-  /** The connection has something open. */
-  activate(share: Share): void {
-    this.#active.add(share);
+    this.#all.heavyPart = Math.max(typical, part);
   }
 }
 
@@ -134,7 +398,7 @@ export class Share {
   overdrawn = false;
   /** Units that it had open on average in the last period, or in the one before if that is more. */
   demand = 0;
-  readonly #shares: FairShares;
+  readonly #all: Contention;
   readonly #limited: boolean;
   /** Units of everything unanswered, its integral over this period, and the average of the one before. */
   #open = 0;
@@ -148,8 +412,8 @@ export class Share {
   #older = 0;
   #pausedUntil = Number.NEGATIVE_INFINITY;
 
-  constructor(shares: FairShares, name: string, weight: number, limited: boolean) {
-    this.#shares = shares;
+  constructor(all: Contention, name: string, weight: number, limited: boolean) {
+    this.#all = all;
     this.name = name;
     this.weight = weight;
     this.#limited = limited;
@@ -160,26 +424,43 @@ export class Share {
     return this.#open === 0 && this.demand === 0;
   }
 
+  /** Whether it has more open than is usual. */
+  get isHeavy(): boolean {
+    return this.demand > this.weight * this.#all.usual;
+  }
+
+  /** Units that it may have in progress beside others. */
+  get limit(): number {
+    if (this.overdrawn) return OVERDRAWN_UNITS;
+    const { usual, heavyPart } = this.#all;
+    return this.weight * (this.isHeavy ? heavyPart : Math.max(usual, heavyPart));
+  }
+
+  /** Whether no other connection is active. */
+  get isAlone(): boolean {
+    const { active } = this.#all;
+    return active.size === (active.has(this) ? 1 : 0);
+  }
+
   /** Whether it may start something more now. */
   mayStart(now: number): boolean {
-    if (!this.#limited || this.#shares.isAlone(this)) return true;
+    if (!this.#limited || this.isAlone) return true;
     if (now < this.#pausedUntil) return false;
     this.#age();
     const counted = this.#fresh + this.#older;
-    return counted === 0 || counted < this.#shares.limitOf(this);
+    return counted === 0 || counted < this.limit;
   }
 
   /** A request has come; it is started, or waits. */
   enter(units: number, now: number): void {
     this.#change(units, now);
-    this.#shares.activate(this);
+    this.#all.active.add(this);
   }
 
   /** A request that has entered has been started. */
   start(units: number, now: number): Ticket {
     this.#age();
-    const limited = this.#limited && !this.#shares.isAlone(this);
-    const limit = limited ? this.#shares.limitOf(this) : Number.POSITIVE_INFINITY;
+    const limit = this.#limited && !this.isAlone ? this.limit : Number.POSITIVE_INFINITY;
     this.#fresh += units;
     return { units, startedAt: now, generation: this.#generation, limit };
   }
@@ -223,9 +504,9 @@ export class Share {
   }
 
   #age(): void {
-    const passed = this.#shares.generation - this.#generation;
+    const passed = this.#all.generation - this.#generation;
     if (passed === 0) return;
-    this.#generation = this.#shares.generation;
+    this.#generation = this.#all.generation;
     this.#older = passed === 1 ? this.#fresh : 0;
     this.#fresh = 0;
   }

@@ -3,15 +3,10 @@
  * It serves nothing else and takes no request bodies.
  * INVARIANT: it listens beyond loopback only where the gRPC port may (`insecure`).
  */
-import {
-  createServer as createHttp,
-  type IncomingMessage,
-  type Server,
-  type ServerResponse,
-} from 'node:http';
-import { RingkeepError } from '../../common/errors.ts';
+import { createServer as createHttp, type IncomingMessage, type ServerResponse } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import type { Registry } from '../../common/metrics.ts';
-import { assertListenAllowed, formatAddress, parseAddress } from '../dial/index.ts';
+import { cannotListen, checkListen, formatAddress } from '../dial/index.ts';
 
 /** What `/healthz` answers: 200 when `healthy`, else 503; all of it as JSON. */
 export interface Health {
@@ -63,46 +58,21 @@ async function answer(
   }
 }
 
-function listen(server: Server, host: string, port: number): Promise<number> {
-  return new Promise((resolve, reject) => {
-    server.once('error', (cause: NodeJS.ErrnoException) => {
-      const where = formatAddress({ host, port });
-      const taken = cause.code === 'EADDRINUSE';
-      reject(
-        taken
-          ? new RingkeepError('ADDRESS_IN_USE', `${where} is taken by another process`, 'not_applied', {
-              cause,
-            })
-          : new RingkeepError(
-              'INVALID_ARGUMENT',
-              `cannot listen on ${where} (${cause.code})`,
-              'not_applied',
-              {
-                cause,
-              },
-            ),
-      );
-    });
-    server.listen({ host, port }, () => {
-      const bound = server.address();
-      resolve(typeof bound === 'object' && bound !== null ? bound.port : port);
-    });
-  });
-}
-
 /**
  * Starts the HTTP port. `health` and the registry are asked at every request.
  * @throws RingkeepError INVALID_ARGUMENT, INSECURE_LISTEN, ADDRESS_IN_USE
  */
 export async function createHttpServer(options: HttpOptions): Promise<HttpServer> {
-  const where = parseAddress(options.listen, { listen: true });
-  assertListenAllowed(where, options.insecure);
+  const where = checkListen(options.listen, options.insecure);
   const server = createHttp({ headersTimeout: HEADER_TIMEOUT_MS, requestTimeout: HEADER_TIMEOUT_MS });
   server.on('request', (request: IncomingMessage, response: ServerResponse) => {
     request.resume();
     answer(options, request, response).catch(() => response.destroy());
   });
-  const port = await listen(server, where.host, where.port);
+  const port = await new Promise<number>((resolve, reject) => {
+    server.once('error', (cause: NodeJS.ErrnoException) => reject(cannotListen(where, cause.code, cause)));
+    server.listen({ ...where }, () => resolve((server.address() as AddressInfo).port));
+  });
   let stopping: Promise<void> | undefined;
   return {
     address: formatAddress({ host: where.host, port }),

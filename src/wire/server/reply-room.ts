@@ -1,7 +1,7 @@
 /**
  * How many reads of one stream may be on their way, so that the answers fit into what may wait for a client that does not
  * read them: how long an answer is shows only when it has been made, so the ones before it are the guess. Pure.
- * A guess that is too low costs work, not memory: what does not fit then is refused after all (server-session.ts).
+ * A guess that is too low costs work, not memory: what does not fit then is refused after all (admission.ts).
  * INVARIANT: a stream whose answers are all read may start a read: nobody starves, however long its values are.
  */
 import { assert } from '../../common/errors.ts';

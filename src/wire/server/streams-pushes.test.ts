@@ -5,8 +5,13 @@ import type { Topology } from '../../common/topology.ts';
 import { grpcConnector } from '../dial/connections.ts';
 import type { ControlPush, Opening, Peer, PeerPush, TopologyPush } from '../protocol/contract.ts';
 import { makeHello } from '../protocol/handshake.ts';
-import type { ControllerMessage, NodeMessage, ReplicaReport, Welcome } from '../protocol/messages.ts';
-import type { PeerMessage } from '../protocol/peer-messages.ts';
+import type {
+  ControllerMessage,
+  NodeMessage,
+  PeerMessage,
+  ReplicaReport,
+  Welcome,
+} from '../protocol/messages.ts';
 import type { WireServer } from './server.ts';
 
 const cleanups: (() => unknown)[] = [];

@@ -14,8 +14,8 @@ import {
 import { RingkeepError } from '../../common/errors.ts';
 import type { KeyValueHandler } from '../protocol/contract.ts';
 import type { Hello } from '../protocol/messages.ts';
+import type { StreamLimits } from './bounds.ts';
 import type { WireServer } from './server.ts';
-import type { StreamLimits } from './streams.ts';
 
 const cleanups: (() => unknown)[] = [];
 afterEach(async () => {
@@ -161,16 +161,16 @@ describe('Session', () => {
 
   it('ends a stream that says no hello in time', async () => {
     const server = await serve(recorder(), { limits: { helloTimeoutMs: 30 } });
-    const { Channel } = await import('../dial/channel.ts');
+    const { openChannel } = await import('../dial/channel.ts');
     const { methods } = await import('../codecs/services.ts');
-    const channel = new Channel(server.address);
+    const channel = openChannel(server.address);
     cleanups.push(() => channel.close());
     let code: string | undefined;
-    channel.openStream(methods.session, {
-      onMessage: (message) => {
-        code = message.failure?.code;
-      },
-      onEnd: () => {},
+    const { path, requestSerialize, responseDeserialize } = methods.session;
+    const call = channel.makeBidiStreamRequest(path, requestSerialize, responseDeserialize);
+    call.on('error', () => {});
+    call.on('data', (message) => {
+      code = message.failure?.code;
     });
     await until(() => code !== undefined, 'the failure');
     expect(code).toBe('DEADLINE_EXCEEDED');

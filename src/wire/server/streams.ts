@@ -1,207 +1,511 @@
 /**
- * The writing side of one stream on a server, shared by sessions, watchers, nodes and subscribers: an outbox on the
- * call, a last word, one end. Also the bookkeeping that all streams of a server share (`StreamHost`).
+ * The server's ends of the four streams, as dial/connections.ts has the callers': handshake, then messages to and from a handler,
+ * a last word, one end. Which request of a client goes on when is decided in admission.ts.
  * INVARIANT: `onEnd` runs once, in a turn of its own, whoever ended the stream; nothing is written after the last word.
  * INVARIANT: a stream keeps its slot of SERVER_STREAMS_MAX until the transport is done with it, not only until we are:
  * a client that does not read cannot pile up ended streams.
+ * INVARIANT: a stream whose reader is slow costs at most its bound: replication and control are refused (`push` and
+ * `send` return false; the protocols above send again), a watcher is ended and comes back for the full topology.
  */
 import type { EventEmitter } from 'node:events';
-import { assert, RingkeepError } from '../../common/errors.ts';
-import { OVERLOADED_RETRY_AFTER_MS } from '../../common/limits.ts';
-import { Outbox } from '../dial/index.ts';
 import {
+  type Metadata,
+  type ServerDuplexStream,
+  ServerInterceptingCall,
+  type ServerInterceptor,
+  type ServerWritableStream,
+} from '@grpc/grpc-js';
+import { assert, RingkeepError } from '../../common/errors.ts';
+import { PROTOCOL_MAX } from '../../common/limits.ts';
+import type { Topology } from '../../common/topology.ts';
+import { Outbox, type OutboxOptions } from '../dial/index.ts';
+import {
+  type AttachSink,
   answerHello,
-  type Failure,
+  type ClientMessage,
+  type ControlHandler,
+  type ControllerMessage,
+  type ControllerPart,
+  type EndSink,
   type Hello,
+  type KeyValueHandler,
+  type NodeMessage,
   type Peer,
-  type ServerIdentity,
+  type PeerBatch,
+  type PeerMessage,
+  type ReplicationHandler,
+  type Reply,
+  type Request,
+  type ServerMessage,
+  type SessionConnection,
+  type SessionSink,
   type StreamEnd,
+  sizeOfControllerPart,
+  sizeOfPeerMessage,
+  sizeOfReply,
+  sizeOfTopology,
+  spokenAt,
+  type TopologyHandler,
+  type TopologyMessage,
   toFailure,
   type Welcome,
 } from '../protocol/index.ts';
-import type { FairShares } from './admission.ts';
+import { OpenRequests } from './admission.ts';
+import { overloaded } from './bounds.ts';
+import { type Host, orRefuse } from './host.ts';
 
-/** What a server's streams may use; the defaults are those of limits.ts. */
-export interface StreamLimits {
-  /** Requests of one session without an end mark. */
-  readonly inFlightMax: number;
-  /** Unsent reply bytes of one session before it is not read any more. */
-  readonly replyBytesMax: number;
-  /** Unsent reply bytes of all sessions and unary calls before values are refused. */
-  readonly serverReplyBytesMax: number;
-  /** Request bytes of one session that wait for its share before it is not read any more; and of all of them. */
-  readonly waitingBytesMax: number;
-  readonly serverWaitingBytesMax: number;
-  /** Unsent bytes of a subscriber, and of a watcher or node, before a push is refused. */
-  readonly peerBytesMax: number;
-  readonly pushBytesMax: number;
-  readonly streamsMax: number;
-  readonly unaryMax: number;
-  readonly helloTimeoutMs: number;
-}
-
-/** What the streams of one server share. */
-export interface StreamHost {
-  readonly limits: StreamLimits;
-  identity(): ServerIdentity;
-  /**
-   * Takes a slot for a long-lived stream and returns what gives it back.
-   * @throws RingkeepError OVERLOADED, SHUTTING_DOWN
-   */
-  admit(): () => void;
-  /** Adds to the unsent reply bytes of the server. */
-  accountReplies(bytes: number): void;
-  readonly replyBytes: number;
-  /** Adds to the bytes of requests that wait for their stream's share. */
-  accountWaiting(bytes: number): void;
-  readonly waitingBytes: number;
-  readonly shares: FairShares;
-}
-
-/** The part of a gRPC server call that is written to. */
-export interface WritableCall<Message> extends EventEmitter {
+/** What is used of a gRPC server call. */
+interface Call<Message> extends EventEmitter {
   write(message: Message, taken: () => void): boolean;
   end(): void;
   getPeer(): string;
 }
 
-export interface ServerStreamOptions<Item, Message> {
-  readonly call: WritableCall<Message>;
-  sizeOf(item: Item): number;
+interface StreamOptions<Item, Message> extends Omit<OutboxOptions<Item>, 'write'> {
+  /** Of no items: an empty message. */
   compose(items: Item[]): Message;
-  composeFailure(failure: Failure): Message;
-  readonly bytesMax: number;
-  readonly messageItems?: number;
-  onTaken?(): void;
-  /** Logical end. */
+  /** The stream is over for us, if not yet for the transport; told before the sink is. */
   onEnd(): void;
 }
 
-/** The outbox, the last word and the one end of a server's stream. */
-export class ServerStream<Item, Message> implements StreamEnd {
-  readonly #options: ServerStreamOptions<Item, Message>;
-  readonly #outbox: Outbox<Item>;
+/** What all four share: the slot, the handshake, the outbox, the last word and the one end. */
+class ServerStream<Item, Message, Sink extends EndSink = EndSink> implements StreamEnd {
+  /** Closed when the stream ends. */
+  readonly outbox: Outbox<Item>;
+  readonly #call: Call<Message>;
+  readonly #host: Host;
+  readonly #options: StreamOptions<Item, Message>;
+  #sink: Sink | undefined;
+  #helloTimer: NodeJS.Timeout | undefined;
   #ended = false;
 
-  constructor(options: ServerStreamOptions<Item, Message>) {
+  /** Takes a slot before the first message is read, or fails the stream. */
+  constructor(call: Call<Message>, host: Host, options: StreamOptions<Item, Message>) {
+    this.#call = call;
+    this.#host = host;
     this.#options = options;
-    const { call } = options;
-    this.#outbox = new Outbox<Item>({
-      sizeOf: (item) => options.sizeOf(item),
-      bytesMax: options.bytesMax,
-      ...(options.messageItems === undefined ? {} : { messageItems: options.messageItems }),
-      write: (items, taken) => {
-        call.write(options.compose(items), taken);
-      },
-      onTaken: () => options.onTaken?.(),
+    this.outbox = new Outbox({
+      ...options,
+      write: (items, taken) => call.write(options.compose(items), taken),
     });
     call.on('cancelled', () => {
-      this.#outbox.close();
+      this.outbox.close();
       this.#end();
     });
     // grpc-js turns it into the call's status; 'cancelled' follows.
     call.on('error', () => {});
+    this.#orFail(() => call.once('cancelled', host.takeSlot('streams')));
   }
 
   get bufferedBytes(): number {
-    return this.#outbox.bytes;
+    return this.outbox.bytes;
   }
 
   get ended(): boolean {
     return this.#ended;
   }
 
-  /** @returns false when the bound is reached or the stream has ended. @throws RingkeepError MESSAGE_TOO_LARGE */
-  push(item: Item): boolean {
-    return !this.#ended && this.#outbox.push(item);
+  /** The handler's end, once the caller is accepted. */
+  get sink(): Sink | undefined {
+    return this.#sink;
   }
 
-  /** Queues beyond the bound; for items whose number is bounded otherwise. */
-  pushUnbounded(item: Item): void {
-    if (!this.#ended) this.#outbox.pushUnbounded(item);
+  /** Reads a stream that the caller writes to. It fails unless the caller is accepted in time, and before it is done writing. */
+  read<Received>(onMessage: (message: Received) => void, onHalfClose: () => void): void {
+    this.#helloTimer = setTimeout(() => {
+      this.fail(new RingkeepError('DEADLINE_EXCEEDED', 'no hello came'));
+    }, this.#host.limits.helloTimeoutMs);
+    this.#call.on('data', (message: Received) => {
+      if (!this.#ended) onMessage(message);
+    });
+    this.#call.on('end', () => {
+      if (this.#sink !== undefined) return onHalfClose();
+      // Also the way in which the transport shows a first message that was cut off.
+      this.fail(new RingkeepError('INVALID_ARGUMENT', 'the stream ended before its hello'));
+    });
   }
 
-  /** Writes past the outbox; for the welcome, before anything else. */
-  writeFirst(message: Message): void {
-    this.#options.call.write(message, () => {});
+  /** Checks a hello and has `open` make the sink; a RingkeepError of either fails the stream. */
+  accept(hello: Hello | null, open: (peer: Peer, welcome: Welcome) => Sink): void {
+    if (this.#ended) return;
+    clearTimeout(this.#helloTimer);
+    this.#orFail(() => {
+      const welcome = answerHello(hello, this.#host.identity(), this.#host.limits.inFlightMax);
+      assert(hello !== null, 'a hello that is answered exists');
+      this.#sink = open({ hello, protocol: welcome.protocol, remote: this.#call.getPeer() }, welcome);
+    });
   }
 
-  /** Sends what is queued, then the failure, and ends the stream. */
+  /** Writes past the outbox, before anything else. */
+  writeWelcome(welcome: Welcome): void {
+    this.#call.write({ ...this.#options.compose([]), welcome }, () => {});
+  }
+
   fail(error: RingkeepError): void {
-    this.#last(toFailure(error), true);
-  }
-
-  /** Drops what is queued, sends the failure, and ends the stream; for those who do not read. */
-  abort(error: RingkeepError): void {
-    this.#last(toFailure(error), false);
+    this.#finish(error);
   }
 
   close(): void {
-    this.#last(undefined, true);
+    this.#finish(null);
   }
 
-  #last(failure: Failure | undefined, flush: boolean): void {
+  #orFail(run: () => void): void {
+    orRefuse(run, (error) => this.fail(error));
+  }
+
+  #finish(error: RingkeepError | null): void {
     if (this.#ended) return;
-    if (flush) this.#outbox.flushAll();
-    this.#outbox.close();
-    const { call, composeFailure } = this.#options;
-    if (failure !== undefined) call.write(composeFailure(failure), () => {});
-    call.end();
+    this.outbox.flushAll();
+    this.outbox.close();
+    if (error !== null)
+      this.#call.write({ ...this.#options.compose([]), failure: toFailure(error) }, () => {});
+    this.#call.end();
     this.#end();
   }
 
   #end(): void {
     if (this.#ended) return;
     this.#ended = true;
-    setImmediate(() => this.#options.onEnd());
+    setImmediate(() => {
+      clearTimeout(this.#helloTimer);
+      this.#options.onEnd();
+      this.#sink?.onEnd();
+    });
   }
 }
 
-/**
- * Takes a slot for the call, before its first message is read, until the transport is done with it.
- * @throws RingkeepError as `StreamHost.admit`
- */
-export function admit(host: StreamHost, call: WritableCall<never>): void {
-  call.once('cancelled', host.admit());
+// ------------------------------------------------------------ requests of clients and routers
+
+/** One client's message must not keep the process from its heartbeats: the rest of it has to wait for the next turn. */
+const TURN_REQUESTS_MAX = 512;
+
+type ReplyItem = Reply | { readonly goaway: true };
+
+function composeReplies(items: ReplyItem[]): ServerMessage {
+  const message: ServerMessage = { welcome: null, replies: [], goaway: false, failure: null };
+  for (const item of items) {
+    if ('goaway' in item) message.goaway = true;
+    else message.replies.push(item);
+  }
+  return message;
 }
 
-/**
- * Checks a hello and answers it.
- * @throws RingkeepError as `answerHello`
- */
-export function greet(
-  host: StreamHost,
-  call: WritableCall<never>,
-  hello: Hello | null,
-): { peer: Peer; welcome: Welcome } {
-  const welcome = answerHello(hello, host.identity(), host.limits.inFlightMax);
-  assert(hello !== null, 'a hello that is answered exists');
-  return { peer: { hello, protocol: welcome.protocol, remote: call.getPeer() }, welcome };
-}
+/** Serves KeyValue.Session: hands requests to the handler as they are admitted, and its replies to the client. */
+export class ServedRequests implements SessionConnection {
+  readonly #gate: ReadGate;
+  readonly #requests: OpenRequests;
+  readonly #stream: ServerStream<ReplyItem, ServerMessage, SessionSink>;
+  /** Requests that may be handed on before the event loop has turned, and whether that is awaited. */
+  #turnLeft = TURN_REQUESTS_MAX;
+  #resuming = false;
+  #halfClosed = false;
+  #goneAway = false;
 
-/** The refusal of a stream whose caller is done before it has said who it is. */
-export function endedWithoutHello(): RingkeepError {
-  return new RingkeepError('INVALID_ARGUMENT', 'the stream ended before its hello');
-}
+  /** `onEnd` is told when the stream is over. */
+  constructor(
+    call: ServerDuplexStream<ClientMessage, ServerMessage>,
+    host: Host,
+    handler: KeyValueHandler,
+    onEnd: () => void,
+  ) {
+    const gate = gates.get(call.metadata);
+    assert(gate !== undefined, 'the stream was opened without the read-gate interceptor');
+    this.#gate = gate;
+    this.#requests = new OpenRequests(host.limits, host.load, call.getPeer(), () => this.bufferedBytes);
+    this.#stream = new ServerStream<ReplyItem, ServerMessage, SessionSink>(call, host, {
+      sizeOf: (item) => ('goaway' in item ? 4 : sizeOfReply(item)),
+      compose: composeReplies,
+      bytesMax: Number.POSITIVE_INFINITY,
+      onTaken: () => {
+        this.#regulate();
+        if (this.#requests.mayResume(performance.now())) this.#resumeSoon();
+      },
+      onEnd: () => {
+        this.#requests.close(performance.now());
+        this.#regulate();
+        onEnd();
+      },
+    });
+    this.#stream.read(
+      (message: ClientMessage) => this.#receive(message, handler),
+      () => {
+        this.#halfClosed = true;
+        this.#closeWhenDone();
+      },
+    );
+  }
 
-/** The refusal of a bound. */
-export function overloaded(what: string): RingkeepError {
-  return new RingkeepError('OVERLOADED', what, 'not_applied', { retryAfterMs: OVERLOADED_RETRY_AFTER_MS });
-}
+  get bufferedBytes(): number {
+    return this.#stream.bufferedBytes;
+  }
 
-/**
- * Runs a handler's code. RingkeepErrors go to `refuse`; anything else is a bug and must end the process: thrown in a
- * turn of its own, because grpc-js would turn it into a status.
- */
-export function orRefuse(run: () => void, refuse: (error: RingkeepError) => void): void {
-  try {
-    run();
-  } catch (error) {
-    if (error instanceof RingkeepError) refuse(error);
-    else {
-      setImmediate(() => {
-        throw error;
-      });
+  /** No request waits for its end mark and every reply has left. */
+  get idle(): boolean {
+    return this.#requests.size === 0 && this.#stream.bufferedBytes === 0;
+  }
+
+  reply(replies: Reply[]): void {
+    const now = performance.now();
+    for (const reply of replies) {
+      if (!this.#requests.isStarted(reply.id)) continue;
+      const refusal = this.#requests.refuseReply(reply);
+      if (refusal !== null || reply.end) this.#requests.end(reply, now);
+      if (refusal !== null) this.#end(reply.id, refusal);
+      else this.#stream.outbox.pushUnbounded(reply);
     }
+    this.#regulate();
+    if (this.#requests.mayResume(now)) this.#resumeSoon();
+    this.#closeWhenDone();
   }
+
+  /** Hands on what waited for the stream's share, as far as that goes now. */
+  resume(): void {
+    const now = performance.now();
+    const { sink } = this.#stream;
+    if (sink === undefined || this.#stream.ended || !this.#requests.mayResume(now)) return;
+    const { requests, credits, late } = this.#requests.resume(now, this.#turnLeft);
+    this.#turnLeft -= requests.length;
+    for (const id of late) this.#end(id, overloaded('the time ran out before its turn'));
+    if (requests.length > 0) sink.onRequests(requests);
+    if (credits.length > 0 && !this.#stream.ended) sink.onCredits(credits);
+    if (this.#turnLeft < TURN_REQUESTS_MAX) this.#resumeSoon();
+    this.#regulate();
+    this.#closeWhenDone();
+  }
+
+  /** The handler is not called from inside a call of its own. */
+  #resumeSoon(): void {
+    if (this.#resuming) return;
+    this.#resuming = true;
+    setImmediate(() => {
+      this.#resuming = false;
+      this.#turnLeft = TURN_REQUESTS_MAX;
+      this.resume();
+    });
+  }
+
+  #closeWhenDone(): void {
+    if (this.#halfClosed && this.#requests.size === 0) this.#stream.close();
+  }
+
+  goaway(): void {
+    if (this.#goneAway) return;
+    this.#goneAway = true;
+    this.#stream.outbox.pushUnbounded({ goaway: true });
+  }
+
+  fail(error: RingkeepError): void {
+    this.#stream.fail(error);
+  }
+
+  close(): void {
+    this.#stream.close();
+  }
+
+  #receive(message: ClientMessage, handler: KeyValueHandler): void {
+    const stream = this.#stream;
+    if (stream.sink === undefined) {
+      stream.accept(message.hello, (peer, welcome) => {
+        stream.writeWelcome(welcome);
+        if (peer.hello.role === 'router') this.#requests.widenForRouter(peer.remote);
+        return handler.onSession(peer, this);
+      });
+      if (stream.sink === undefined) return;
+    } else if (message.hello !== null)
+      return stream.fail(new RingkeepError('INVALID_ARGUMENT', 'a second hello'));
+    this.#dispatch(message, stream.sink);
+    this.#regulate();
+  }
+
+  #dispatch(message: ClientMessage, sink: SessionSink): void {
+    const accepted: Request[] = [];
+    const now = performance.now();
+    for (const request of message.requests) {
+      if (this.#requests.has(request.id)) {
+        this.#stream.fail(new RingkeepError('INVALID_ARGUMENT', `request id ${request.id} is still open`));
+        return;
+      }
+      const refusal = this.#requests.refusal(request, now);
+      if (refusal !== '') this.#end(request.id, overloaded(refusal));
+      else if (this.#turnLeft > 0 && this.#requests.mayStart(request, now)) {
+        this.#turnLeft -= 1;
+        this.#requests.start(request, now);
+        accepted.push(request);
+      } else this.#requests.wait(request, now);
+    }
+    if (accepted.length > 0) sink.onRequests(accepted);
+    if (this.#turnLeft < TURN_REQUESTS_MAX) this.#resumeSoon();
+    this.#takeCancels(message.cancels, sink);
+    if (message.credits.length === 0 || this.#stream.ended) return;
+    const credits = message.credits.filter(
+      (credit) => !this.#requests.credit(credit) && this.#requests.isStarted(credit.id),
+    );
+    if (credits.length > 0) sink.onCredits(credits);
+  }
+
+  #takeCancels(ids: readonly number[], sink: SessionSink): void {
+    if (ids.length === 0 || this.#stream.ended) return;
+    const started: number[] = [];
+    const now = performance.now();
+    for (const id of ids) {
+      if (this.#requests.withdraw(id, now))
+        this.#end(id, new RingkeepError('CANCELLED', 'cancelled by the client'));
+      else if (this.#requests.isStarted(id)) started.push(id);
+    }
+    if (started.length > 0) sink.onCancels(started);
+    this.#closeWhenDone();
+  }
+
+  /** Ends a request with an error that is not the handler's. */
+  #end(id: number, error: RingkeepError): void {
+    this.#stream.outbox.pushUnbounded({ id, end: true, result: 'failure', failure: toFailure(error) });
+  }
+
+  /** Counts what is held, and reads on or not; called whenever a reason may have changed. */
+  #regulate(): void {
+    if (this.#requests.account()) this.#gate.open();
+    else this.#gate.close();
+  }
+}
+
+/** A call and its handler share nothing public but the metadata object. */
+const gates = new WeakMap<Metadata, ReadGate>();
+
+/**
+ * Stops reading a server stream without reading ahead. Node's object streams decode up to 16 messages ahead of a
+ * paused reader, which at 16 MiB each is no bound; this gate sits below them, where single reads are asked for, so
+ * that behind a closed gate HTTP/2 flow control holds the sender back.
+ * INVARIANT: behind a closed gate at most one message that was already asked for still arrives.
+ */
+class ReadGate extends ServerInterceptingCall {
+  #closed = false;
+  #readWanted = false;
+
+  close(): void {
+    this.#closed = true;
+  }
+
+  open(): void {
+    if (!this.#closed) return;
+    this.#closed = false;
+    if (!this.#readWanted) return;
+    this.#readWanted = false;
+    // A message that waits would otherwise be handled inside the call that opened the gate.
+    queueMicrotask(() => this.startRead());
+  }
+
+  override start(listener: Parameters<ServerInterceptingCall['start']>[0]): void {
+    super.start({
+      onReceiveMetadata: (metadata: Metadata) => {
+        gates.set(metadata, this);
+        listener.onReceiveMetadata(metadata);
+      },
+      onReceiveMessage: (message: unknown) => listener.onReceiveMessage(message),
+      onReceiveHalfClose: () => listener.onReceiveHalfClose(),
+      onCancel: () => listener.onCancel(),
+    });
+  }
+
+  override startRead(): void {
+    if (this.#closed) this.#readWanted = true;
+    else super.startRead();
+  }
+}
+
+/** Gives every stream that clients write to a gate, which starts open. */
+export const readGates: ServerInterceptor = (method, call) =>
+  method.requestStream ? new ReadGate(call) : new ServerInterceptingCall(call);
+
+// ------------------------------------------------------------ pushes to nodes and watchers
+
+/** Serves Replication.Subscribe: a node is pushed what we have for it. `onEnd` is told when the stream is over. */
+export function serveSubscribe(
+  call: ServerWritableStream<Hello, PeerBatch>,
+  host: Host,
+  handler: ReplicationHandler,
+  onEnd: () => void,
+): StreamEnd {
+  const stream = new ServerStream<PeerMessage, PeerBatch>(call, host, {
+    sizeOf: sizeOfPeerMessage,
+    compose: (messages) => ({ welcome: null, failure: null, messages }),
+    bytesMax: Number.POSITIVE_INFINITY,
+    onEnd,
+  });
+  stream.accept(call.request, (peer, welcome) => {
+    stream.writeWelcome(welcome);
+    const isOlder = peer.protocol < PROTOCOL_MAX;
+    const push = (messages: PeerMessage[]): boolean => {
+      // The bound is looked at once per call: all or none.
+      if (stream.ended || stream.bufferedBytes > host.limits.peerBytesMax) return false;
+      for (const message of messages) {
+        const spoken = isOlder ? spokenAt(peer.protocol, message) : message;
+        if (spoken !== null) stream.outbox.push(spoken);
+      }
+      return true;
+    };
+    return handler.onSubscribe(peer, Object.assign(stream, { push }));
+  });
+  return stream;
+}
+
+/** Serves TopologyService.Watch. `onEnd` is told when the stream is over. */
+export function serveWatch(
+  call: ServerWritableStream<Hello, TopologyMessage>,
+  host: Host,
+  handler: TopologyHandler,
+  onEnd: () => void,
+): StreamEnd {
+  const stream = new ServerStream<Topology, TopologyMessage>(call, host, {
+    sizeOf: sizeOfTopology,
+    compose: (items) => ({ topology: items[0] ?? null, failure: null }),
+    bytesMax: host.limits.pushBytesMax,
+    messageItems: 1,
+    onEnd,
+  });
+  const send = (topology: Topology): void => {
+    if (stream.ended || stream.outbox.push(topology)) return;
+    // What is queued would not be read either.
+    stream.outbox.close();
+    stream.fail(overloaded('the watcher does not read'));
+  };
+  stream.accept(call.request, (peer) => handler.onWatch(peer, Object.assign(stream, { send })));
+  return stream;
+}
+
+const NO_CONTROL: ControllerMessage = {
+  welcome: null,
+  failure: null,
+  topology: null,
+  seals: [],
+  prepares: [],
+  addressCheck: null,
+};
+
+/** Serves Control.Attach: a node and its controller. `onEnd` is told when the stream is over. */
+export function serveAttach(
+  call: ServerDuplexStream<NodeMessage, ControllerMessage>,
+  host: Host,
+  handler: ControlHandler,
+  onEnd: () => void,
+): StreamEnd {
+  const stream = new ServerStream<ControllerPart, ControllerMessage, AttachSink>(call, host, {
+    sizeOf: sizeOfControllerPart,
+    compose: (items) => ({ ...NO_CONTROL, ...items[0] }),
+    bytesMax: host.limits.pushBytesMax,
+    messageItems: 1,
+    onEnd,
+  });
+  const send = (part: ControllerPart): boolean => stream.outbox.push(part);
+  const receive = (message: NodeMessage): void => {
+    if (stream.sink !== undefined) return stream.sink.onMessage(message);
+    const { hello, register, reports, topology } = message;
+    stream.accept(hello, (peer, welcome) => {
+      if (register === null || peer.hello.role !== 'node')
+        throw new RingkeepError('INVALID_ARGUMENT', 'a node registers with its first message');
+      stream.writeWelcome(welcome);
+      return handler.onAttach(peer, { register, reports, topology }, Object.assign(stream, { send }));
+    });
+  };
+  stream.read(receive, () => stream.close());
+  return stream;
 }

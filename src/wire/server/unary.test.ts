@@ -3,13 +3,13 @@ import { Client, credentials, Metadata, type ServiceError, status as Status } fr
 import { afterEach, describe, expect, it } from 'vitest';
 import { listen, putRequest, receiptReply, recorder, until, valueReply } from '../../../test/support/wire.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { failureCodec, type Method, methods } from '../codecs/services.ts';
+import { failureCodec } from '../codecs/compiled-codecs.ts';
+import { type Method, methods } from '../codecs/services.ts';
 import { FAILURE_TRAILER } from '../dial/channel.ts';
 import { grpcConnector } from '../dial/connections.ts';
-import type { PartitionScrub } from '../protocol/admin-messages.ts';
 import { fromFailure, toFailure } from '../protocol/failure.ts';
 import { makeHello } from '../protocol/handshake.ts';
-import type { Hello, Reply, Request } from '../protocol/messages.ts';
+import type { Hello, PartitionScrub, Reply, Request } from '../protocol/messages.ts';
 import { LINEARIZABLE_GET } from '../protocol/reads.ts';
 import { ClientIdPool, completeRequest } from './unary.ts';
 

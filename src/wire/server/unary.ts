@@ -1,33 +1,40 @@
 /**
- * Unary calls on a server: Get, Put, Delete, Increment and Batch for any gRPC client, as sessions of one request with the same handler,
+ * Unary calls on a server: Get, Put, Delete, Increment and Batch for any gRPC client, as streams of one request with the same handler,
  * and administration. Here the server plays the client of the data path: it brings deduplication ids for callers that
  * have none, and repeats a write once the leader has told its log time (SESSION_TIME).
  * INVARIANT: an id of the pool belongs to one write at a time, with a sequence of its own that is never used again; its
  * low-water mark is that sequence, so a late duplicate of an abandoned write is refused, not applied.
- * The pool keeps sessions few: one per write in flight, not one per write.
+ * The pool keeps the dedup table small: one id per write in flight, not one per write.
  */
 import { randomBytes } from 'node:crypto';
-import { Metadata, type ServerUnaryCall, status as Status, type sendUnaryData } from '@grpc/grpc-js';
+import { type handleUnaryCall, Metadata, type ServerUnaryCall, status as Status } from '@grpc/grpc-js';
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import { PROTOCOL_MIN, REQUEST_TIMEOUT_MS, REQUEST_TIMEOUT_MS_MAX } from '../../common/limits.ts';
-import { failureCodec } from '../codecs/index.ts';
+import { failureCodec, type Method, methods } from '../codecs/index.ts';
 import { FAILURE_TRAILER } from '../dial/index.ts';
 import {
+  ADMIN_CALLS,
+  type AdminCall,
+  type AdminHandler,
+  type AdminName,
+  type AdminRequest,
   answerHello,
   type Failure,
-  type Hello,
   type KeyValueHandler,
   LINEARIZABLE_GET,
   makeHello,
   type Peer,
+  type Receipt,
   type Reply,
   type Request,
   refuseOlder,
   type SessionSink,
   toFailure,
   type UnaryRequest,
+  type Value,
 } from '../protocol/index.ts';
-import { orRefuse, type StreamHost } from './streams.ts';
+import { overloaded } from './bounds.ts';
+import { type Host, orRefuse } from './host.ts';
 
 const STATUSES: Record<ErrorCode, Status> = {
   INVALID_ARGUMENT: Status.INVALID_ARGUMENT,
@@ -72,7 +79,7 @@ const STATUSES: Record<ErrorCode, Status> = {
 };
 
 /** Converts a Failure to what grpc-js takes as an error. The text is plain ASCII, as a header must be. */
-export function toStatus(failure: Failure): { code: Status; details: string; metadata: Metadata } {
+function toStatus(failure: Failure): { code: Status; details: string; metadata: Metadata } {
   const metadata = new Metadata();
   metadata.set(FAILURE_TRAILER, failureCodec.serialize(failure));
   const code = STATUSES[failure.code as ErrorCode] ?? Status.INTERNAL;
@@ -99,7 +106,7 @@ export class ClientIdPool {
 /** Resends after SESSION_TIME: the leader may change between two attempts, but not for ever. */
 const SESSION_TIME_ATTEMPTS = 3;
 
-export type UnaryKind = 'get' | 'put' | 'delete' | 'increment' | 'batch';
+type UnaryKind = 'get' | 'put' | 'delete' | 'increment' | 'batch';
 
 const WITH_ARGUMENTS: readonly UnaryKind[] = ['put', 'increment', 'batch'];
 
@@ -122,7 +129,7 @@ export function completeRequest(
   return { ...given, ...operation, id: 1, timeLeftMs, attempt: Math.max(1, given.attempt), operation: kind };
 }
 
-/** Sends one request through a session of its own and hands over the reply with the end mark. */
+/** Sends one request through a stream of its own and hands over the reply with the end mark. */
 class OneRequest {
   readonly #done: (reply: Reply | Failure) => void;
   #sink: SessionSink | undefined;
@@ -173,90 +180,155 @@ function deadlineLeftMs(call: ServerUnaryCall<UnaryRequest, unknown>): number | 
   return Number.isFinite(at) ? Math.max(1, Math.floor(at - Date.now())) : undefined;
 }
 
-/** Serves Get, Put, Delete or Increment. `pick` takes the method's reply out of the session's. */
-export function serveUnary<Response>(
-  call: ServerUnaryCall<UnaryRequest, Response>,
-  host: StreamHost,
-  handler: KeyValueHandler,
-  pool: ClientIdPool,
-  kind: UnaryKind,
-  pick: (reply: Reply) => Response | null | undefined,
-  callback: sendUnaryData<Response>,
-): void {
-  const fail = (failure: Failure): void => callback(toStatus(failure));
-  orRefuse(
-    () => {
-      const given = completeRequest(call.request.request, kind, deadlineLeftMs(call));
-      const hello: Hello = call.request.hello ?? makeHello({ role: 'client' });
-      const { protocol } = answerHello(hello, host.identity());
-      const own = kind !== 'get' && given.clientId.length === 0 && hello.clientId.length === 0;
-      const entry = own ? pool.take() : undefined;
-      const request =
-        entry === undefined
-          ? given
-          : { ...given, clientId: entry.clientId, sequence: entry.sequence, lowWater: entry.sequence };
-      const peer: Peer = {
-        hello: entry === undefined ? hello : { ...hello, clientId: entry.clientId },
-        protocol,
-        remote: call.getPeer(),
-      };
-      let current: OneRequest | undefined;
-      const attempt = (next: Request): void => {
-        current = new OneRequest(handler, peer, next, (reply) => {
-          const failure = 'code' in reply ? reply : (reply.failure ?? undefined);
-          const again = failure?.code === 'SESSION_TIME' && entry !== undefined;
-          if (again && next.attempt < given.attempt + SESSION_TIME_ATTEMPTS) {
-            orRefuse(
-              () => attempt({ ...next, sessionTime: failure.logTime, attempt: next.attempt + 1 }),
-              (error) => finish(toFailure(error)),
-            );
-          } else finish(reply);
-        });
-      };
-      const finish = (reply: Reply | Failure): void => {
-        if (entry !== undefined) pool.giveBack(entry);
-        if ('code' in reply) {
-          fail(reply);
-          return;
-        }
-        const response = pick(reply);
-        if (response) callback(null, response);
-        else
-          fail(
-            reply.failure ?? toFailure(new RingkeepError('INTERNAL', 'a reply of another kind', 'unknown')),
-          );
-      };
-      call.on('cancelled', () => current?.cancel());
-      try {
-        attempt(request);
-      } catch (error) {
-        if (entry !== undefined) pool.giveBack(entry);
-        throw error;
-      }
-    },
-    (error) => fail(toFailure(error)),
-  );
+/** How a call is ended: by one of these, once. */
+interface Ending<Response> {
+  answer(response: Response): void;
+  fail(failure: Failure): void;
+  /** Runs code of a handler, whose RingkeepError fails the call. */
+  orFail(run: () => void): void;
 }
 
-/** Answers an administrative call that there is from version `since` on; `hello` may be absent. */
-export function serveAdmin<Response>(
-  call: ServerUnaryCall<{ hello: Hello | null }, Response>,
-  host: StreamHost,
-  answer: (peer: Peer) => Promise<Response>,
-  callback: sendUnaryData<Response>,
-  since: number = PROTOCOL_MIN,
-): void {
-  const refuse = (error: RingkeepError): void => callback(toStatus(toFailure(error)));
-  orRefuse(() => {
-    const hello = call.request.hello ?? makeHello({ role: 'client' });
-    const { protocol } = answerHello(hello, host.identity());
-    if (protocol < since) throw refuseOlder(protocol, since, host.identity());
-    answer({ hello, protocol, remote: call.getPeer() }).then(
-      (response) => callback(null, response),
-      (error: unknown) =>
-        orRefuse(() => {
+/** Makes the unary methods of one server, as `addService` takes them. */
+export class UnaryMethods {
+  readonly #host: Host;
+  readonly #pool = new ClientIdPool();
+  /** Unsent bytes by connection, which is told by its remote address and port. */
+  readonly #unsent = new Map<string, number>();
+
+  constructor(host: Host) {
+    this.#host = host;
+  }
+
+  /** Returns those of the service KeyValue. */
+  keyValue(handler: KeyValueHandler): Record<UnaryKind, handleUnaryCall<UnaryRequest, Value | Receipt>> {
+    const method = (kind: UnaryKind) =>
+      this.#method<UnaryRequest, Value | Receipt>(
+        (call, ending) => this.#serveRequest(call, handler, kind, ending),
+        kind === 'get' ? (response) => (response as Value).value.length : null,
+      );
+    return {
+      get: method('get'),
+      put: method('put'),
+      delete: method('delete'),
+      increment: method('increment'),
+      batch: method('batch'),
+    };
+  }
+
+  /** Returns those of the service Admin. */
+  admin(handler: AdminHandler): Record<string, handleUnaryCall<AdminRequest, unknown>> {
+    const names = Object.keys(ADMIN_CALLS) as AdminName[];
+    return Object.fromEntries(names.map((name) => [name, this.#adminMethod(handler, name)]));
+  }
+
+  #adminMethod(handler: AdminHandler, name: AdminName): handleUnaryCall<AdminRequest, unknown> {
+    const { field, since = PROTOCOL_MIN, isLongRead, ifUnhandled = name }: AdminCall = ADMIN_CALLS[name];
+    const serve = (
+      call: ServerUnaryCall<AdminRequest, unknown>,
+      { answer, orFail }: Ending<unknown>,
+    ): void => {
+      const peer = this.#callerOf(call);
+      if (peer.protocol < since) throw refuseOlder(peer.protocol, since, this.#host.identity());
+      const argument = field === undefined ? call.request : Reflect.get(call.request, field);
+      const answered: Promise<unknown> | undefined = handler[name]?.(peer, argument as never);
+      if (answered === undefined) throw new RingkeepError('INVALID_ARGUMENT', ifUnhandled);
+      answered.then(answer, (error: unknown) =>
+        orFail(() => {
           throw error;
-        }, refuse),
-    );
-  }, refuse);
+        }),
+      );
+    };
+    return this.#method(serve, isLongRead ? (methods[name] as Method<unknown, unknown>).responseBytes : null);
+  }
+
+  #serveRequest(
+    call: ServerUnaryCall<UnaryRequest, unknown>,
+    handler: KeyValueHandler,
+    kind: UnaryKind,
+    { answer, fail }: Ending<Value | Receipt>,
+  ): void {
+    const given = completeRequest(call.request.request, kind, deadlineLeftMs(call));
+    const caller = this.#callerOf(call);
+    const needsId = kind !== 'get' && given.clientId.length === 0 && caller.hello.clientId.length === 0;
+    const lent = needsId ? this.#pool.take() : undefined;
+    const peer = lent ? { ...caller, hello: { ...caller.hello, clientId: lent.clientId } } : caller;
+    const finish = (reply: Reply | Failure): void => {
+      if (lent) this.#pool.giveBack(lent);
+      if ('code' in reply) return fail(reply);
+      const response = kind === 'get' ? reply.value : reply.receipt;
+      if (response) return answer(response);
+      fail(reply.failure ?? toFailure(new RingkeepError('INTERNAL', 'a reply of another kind', 'unknown')));
+    };
+    let current: OneRequest | undefined;
+    const attempt = (request: Request): void => {
+      const onReply = (reply: Reply | Failure): void => {
+        const failure = 'code' in reply ? reply : reply.failure;
+        const mayRepeat = lent && request.attempt < given.attempt + SESSION_TIME_ATTEMPTS;
+        if (failure?.code !== 'SESSION_TIME' || !mayRepeat) finish(reply);
+        else attempt({ ...request, sessionTime: failure.logTime, attempt: request.attempt + 1 });
+      };
+      orRefuse(
+        () => {
+          current = new OneRequest(handler, peer, request, onReply);
+        },
+        (error) => finish(toFailure(error)),
+      );
+    };
+    call.on('cancelled', () => current?.cancel());
+    attempt(lent ? { ...given, ...lent, lowWater: lent.sequence } : given);
+  }
+
+  /** Checks the hello of a call, which may have none. @throws RingkeepError as `answerHello` */
+  #callerOf(call: ServerUnaryCall<AdminRequest | UnaryRequest, unknown>): Peer {
+    const hello = call.request.hello ?? makeHello({ role: 'client' });
+    return { hello, protocol: answerHello(hello, this.#host.identity()).protocol, remote: call.getPeer() };
+  }
+
+  /** Returns a method that holds a slot while `serve` works. With `sizeOf`, its replies need room. */
+  #method<Asked, Response>(
+    serve: (call: ServerUnaryCall<Asked, Response>, ending: Ending<Response>) => void,
+    sizeOf: ((response: Response) => number) | null,
+  ): handleUnaryCall<Asked, Response> {
+    return (call, callback) => {
+      let release: (() => void) | undefined;
+      const fail = (failure: Failure): void => {
+        release?.();
+        callback(toStatus(failure));
+      };
+      const answer = (response: Response): void => {
+        if (sizeOf !== null && !call.cancelled && !this.#takeRoom(call, sizeOf(response)))
+          return fail(toFailure(overloaded('replies are not read fast enough')));
+        release?.();
+        callback(null, response);
+      };
+      const orFail = (run: () => void): void => orRefuse(run, (error) => fail(toFailure(error)));
+      orFail(() => {
+        release = this.#host.takeSlot('calls');
+        serve(call, { answer, fail, orFail });
+      });
+    };
+  }
+
+  /**
+   * Counts a long reply until the transport has sent it; false where there is no room.
+   * HTTP/2's own bound, the memory of a session, is not used: it refuses any new stream, with neither code nor outcome.
+   * INVARIANT: a connection holds no more than the server has left, so one that does not read leaves room for the others.
+   * INVARIANT: only replies of reads come here: a refusal says `not_applied`.
+   */
+  #takeRoom(call: ServerUnaryCall<unknown, unknown>, bytes: number): boolean {
+    const peer = call.getPeer();
+    const free = this.#host.limits.serverReplyBytesMax - this.#host.load.replyBytes;
+    if ((this.#unsent.get(peer) ?? 0) + bytes > free) return false;
+    this.#addUnsent(peer, bytes);
+    // grpc-js says so at the end of every call, also of one that went well.
+    call.once('cancelled', () => this.#addUnsent(peer, -bytes));
+    return true;
+  }
+
+  #addUnsent(peer: string, bytes: number): void {
+    const unsent = (this.#unsent.get(peer) ?? 0) + bytes;
+    if (unsent === 0) this.#unsent.delete(peer);
+    else this.#unsent.set(peer, unsent);
+    this.#host.load.accountReplies(bytes);
+  }
 }

@@ -1,0 +1,273 @@
+/**
+ * Writes a reader and a writer for each message of the data path, over the primitives of src/wire/codecs/protobuf.ts. The tables
+ * have what protobuf cannot say. A new field needs no entry, unless it is a list that a caller could make endless, or outgrows a
+ * bound in BYTES_MAX or in src/wire/protocol/sizes.ts.
+ */
+import {
+  isMessage,
+  isOptional,
+  isReadonly,
+  lowerFirst,
+  NARROWED,
+  opensOneof,
+  pathOf,
+  quoted,
+  reachedFrom,
+} from './types.mjs';
+
+/**
+ * The messages that get a codec, with the bytes that its buffer begins with. Three carry the load; those of unary calls are here for
+ * their deltas and counters, which protobufjs rounds.
+ */
+const ROOTS = {
+  ClientMessage: '64 + message.requests.length * 256',
+  ServerMessage: '64 + message.replies.length * 64',
+  PeerBatch: '1024',
+  UnaryRequest: '64',
+  Receipt: '120',
+};
+/**
+ * Rare parts, left to protobufjs but for the client's half of the handshake: so a call that goes well never loads that library,
+ * which would be a good part of a short command's time.
+ */
+const RARE = { Hello: 'serialize', Welcome: 'deserialize', Failure: null };
+
+/** Lists that share MESSAGE_ITEMS_MAX over a whole message; items of a batch that a later one replaces count too. */
+const COUNTED = [
+  'ClientMessage.requests',
+  'ClientMessage.cancels',
+  'ClientMessage.credits',
+  'BatchOperation.items',
+];
+/** Lists with a bound of their own in src/common/limits.ts. */
+const ITEMS_MAX = {
+  'ClientMessage.cancels': 'MESSAGE_ITEMS_MAX',
+  'GetOperation.early': 'SESSION_MARKS_MAX',
+  'Salts.partitions': 'SALT_COPIES_MAX',
+  'ProbeReply.newest': 'PROBE_KEYS_MAX',
+};
+/** What an enum is called where an unknown value of it is refused. */
+const CALLED = {
+  Ack: 'acknowledgement level',
+  ConditionKind: 'condition',
+  ReadLevel: 'read level',
+  ScanContent: 'kind of scan',
+  ViewUse: 'kind of scan',
+  CopyOrderKind: 'order of a copy',
+  CounterOrderKind: 'order of a sub-counter',
+};
+/** What a string most likely is, which spares decoding it; `before` is the element before in the same list. */
+const LIKELY = {
+  'Request.keyspace': 'before?.keyspace',
+  'Row.keyspace': 'before?.keyspace',
+  'Change.keyspace': 'before?.keyspace',
+  'PeerMessage.from': 'before?.from',
+  'PeerMessage.to': 'before?.to',
+  'Receipt.durability': "'quorum'",
+};
+/** Oneofs that any caller may send: a later member takes an earlier one away. */
+const EXCLUSIVE = ['Request.operation', 'BatchItem.operation'];
+/** Oneofs with so many members that the absent ones are left out, not null. */
+const SPARSE = ['PeerMessage.body'];
+
+/** Bounds of nested messages (`$`), for the gap that takes their length. Others have the bound of the message around them. */
+const BYTES_MAX = {
+  Request: 'sizeOfRequest($)',
+  Reply: 'sizeOfReply($)',
+  PeerMessage: 'sizeOfPeerMessage($)',
+  GetOperation: '48 + 32 * $.early.length',
+  PutOperation: '$.value.length + 32',
+  BatchItem: '$.key.length + ($.put?.value.length ?? 0) + 96',
+  ScanOperation:
+    '$.cursor.length + ($.from?.length ?? 0) + ($.to?.length ?? 0) + ($.view?.length ?? 0) * 3 + 160',
+  WatchOperation: '$.from.length + $.to.length + 160',
+  Value: '$.value.length + 200',
+  Salts: '44 + $.partitions.length * 10',
+  Row: '$.keyspace.length * 3 + $.key.length + $.value.length + 64',
+  Change: '$.keyspace.length * 3 + $.key.length + $.value.length + 160',
+  Replica: '($.id.length + $.node.length) * 3 + 16',
+};
+/** Fields are written in the order of the schema, and these after the others, as every release has done. */
+const WRITTEN_LAST = {
+  Request: ['idempotencyKey', 'sharedReads', 'saltIn', 'saltSet', 'beside', 'salt', 'watch'],
+};
+
+/** The method of ProtoReader and ProtoWriter, the default, and the writer's method for an element of a list. */
+const SCALARS = {
+  uint32: { method: 'uint', zero: '0' },
+  uint64: { method: 'uint', zero: '0' },
+  sint64: { method: 'sint', zero: '0' },
+  fixed32: { method: 'fixed32', zero: '0' },
+  bool: { method: 'bool', zero: 'false' },
+  string: { method: 'text', zero: "''", element: 'textElement' },
+  bytes: { method: 'bytes', zero: 'EMPTY_BYTES', element: 'element' },
+};
+
+const isEnum = (field) => field.resolvedType?.values !== undefined;
+const isPacked = (field) => field.repeated && SCALARS[field.type]?.method === 'uint';
+const isNumber = (field) => !field.repeated && !isMessage(field) && !SCALARS[field.type]?.element;
+const looksBack = (type) => type.fieldsArray.some((field) => LIKELY[pathOf(field)]?.startsWith('before'));
+const typeName = (name) => (name === 'Replica' ? name : `wire.${name}`);
+const block = (statements) => (statements.length === 1 ? statements[0] : `{ ${statements.join(' ')} }`);
+
+/** Stops at what would be compiled wrongly. */
+function check({ name, values = {}, fieldsArray = [] }) {
+  if (Object.values(values).some((number, at) => number !== at))
+    throw new Error(`${name}: number its values 0, 1, 2, ...`);
+  for (const field of fieldsArray.filter((each) => !isMessage(each))) {
+    const scalar = SCALARS[field.type];
+    const isKnown = field.repeated ? isPacked(field) || scalar?.element : scalar || isEnum(field);
+    if (!isKnown || field.partOf) throw new Error(`${pathOf(field)}: no such field is compiled yet`);
+    if (isPacked(field) && !ITEMS_MAX[pathOf(field)])
+      throw new Error(`${pathOf(field)}: give it a bound in ITEMS_MAX`);
+  }
+}
+
+function zeroOf(field) {
+  if (field.repeated) return '[]';
+  if (isMessage(field)) return 'null';
+  if (isEnum(field)) return `'${field.resolvedType.valuesById[0]}'`;
+  return SCALARS[field.type].zero + (pathOf(field) in NARROWED ? ' as never' : '');
+}
+
+function boundOf({ type, resolvedType: { fieldsArray }, parent }, value) {
+  if (type in BYTES_MAX) return BYTES_MAX[type].replaceAll('$', value);
+  // The bodies of a PeerMessage all have its bound; elsewhere a few numbers need none.
+  return fieldsArray.every(isNumber) && parent.name !== 'PeerMessage' ? 12 * fieldsArray.length : 'bytesMax';
+}
+
+function writeField(field) {
+  const { id, type, repeated } = field;
+  const member = `message.${field.name}`;
+  if (isPacked(field)) return `writer.packed(${id}, ${member});`;
+  const value = repeated ? 'item' : member;
+  const ifThere = isMessage(field) || isOptional(field) ? `if (${member}) ` : '';
+  const head = repeated ? `for (const item of ${member}) ` : ifThere;
+  if (isEnum(field)) return `${head}writer.uint(${id}, ${type}.indexOf(${value}));`;
+  if (type in RARE) return `${head}writer.element(${id}, ${lowerFirst(type)}Codec.serialize(${value}));`;
+  if (!isMessage(field))
+    return `${head}writer.${SCALARS[type][repeated ? 'element' : 'method']}(${id}, ${value});`;
+  if (field.resolvedType.fieldsArray.length === 0) return `${head}writer.element(${id}, EMPTY_BYTES);`;
+  const passed = needsBound(field.resolvedType) ? ', max' : '';
+  return `${head}{ const max = ${boundOf(field, value)}, mark = writer.begin(${id}, max); write${type}(writer, ${value}${passed}); writer.end(mark); }`;
+}
+
+function needsBound({ fieldsArray }) {
+  return fieldsArray.some(
+    (field) => isMessage(field) && !(field.type in RARE) && boundOf(field, '') === 'bytesMax',
+  );
+}
+
+function writer(type) {
+  if (type.fieldsArray.length === 0) return [];
+  const last = WRITTEN_LAST[type.name] ?? [];
+  const fields = type.fieldsArray.toSorted((a, b) => last.indexOf(a.name) - last.indexOf(b.name));
+  return [
+    `function write${type.name}(writer: ProtoWriter, message: ${typeName(type.name)}${needsBound(type) ? ', bytesMax: number' : ''}): void {`,
+    fields.map((field) => `  ${writeField(field)}`),
+    '}',
+  ];
+}
+
+function readValue(field) {
+  const { type } = field;
+  if (isEnum(field)) return `reader.named(${type}, '${CALLED[type] ?? type}')`;
+  if (type in RARE) return `${lowerFirst(type)}Codec.deserialize(reader.bytes())`;
+  if (!isMessage(field))
+    return `reader.${SCALARS[type].method}(${LIKELY[pathOf(field)] ?? ''})${pathOf(field) in NARROWED ? ' as never' : ''}`;
+  const before = field.repeated && looksBack(field.resolvedType) ? `, message.${field.name}.at(-1)` : '';
+  return `read${type}(reader, reader.enter()${before})`;
+}
+
+function readElement(field) {
+  const list = `message.${field.name}`;
+  const max = ITEMS_MAX[pathOf(field)];
+  const isCounted = COUNTED.includes(pathOf(field));
+  if (isPacked(field))
+    return [isCounted ? `reader.count(reader.uints(${list}, ${max}));` : `reader.uints(${list}, ${max});`];
+  return [
+    isCounted ? 'reader.count(1);' : [],
+    max ? `if (${list}.length === ${max}) throw tooMany(${max});` : [],
+    `${isReadonly(field) ? `(${list} as unknown[])` : list}.push(${readValue(field)});`,
+  ].flat();
+}
+
+function readField(field) {
+  if (field.repeated) return readElement(field);
+  const assignment = `message.${field.name} = ${readValue(field)};`;
+  if (!field.partOf) return [assignment];
+  const which = `message.${field.partOf.name}`;
+  const clearing = EXCLUSIVE.includes(pathOf(field.partOf))
+    ? [`if (${which}) message[${which}] = null;`]
+    : [];
+  return [...clearing, assignment, `${which} = '${field.name}';`];
+}
+
+function reader(type) {
+  const name = typeName(type.name);
+  // One plain literal: spreads cost microseconds, which is a fifth of what a client does for a get.
+  const members = type.fieldsArray.flatMap((field) => [
+    ...(opensOneof(field) ? [`${field.partOf.name}: undefined as never`] : []),
+    ...(field.partOf && SPARSE.includes(pathOf(field.partOf)) ? [] : [`${field.name}: ${zeroOf(field)}`]),
+  ]);
+  const cases = type.fieldsArray.map((field) => `if (field === ${field.id}) ${block(readField(field))}`);
+  return [
+    `function read${type.name}(reader: ProtoReader, outer: number${looksBack(type) ? `, before?: ${name}` : ''}): ${name} {`,
+    `  const message: Writable<${name}> = { ${members.join(', ')} };`,
+    '  for (let field = reader.next(); field !== 0; field = reader.next())',
+    `    ${[...cases, 'reader.skip();'].join('\n    else ')}`,
+    '  reader.leave(outer);',
+    '  return message;',
+    '}',
+  ];
+}
+
+const SIDES = {
+  serialize: (name) =>
+    `serialize(message: wire.${name}) { const writer = new ProtoWriter(${ROOTS[name] ?? 128}); write${name}(writer, message); return writer.finish(); }`,
+  deserialize: (name) => `deserialize: (bytes: Buffer) => read${name}(new ProtoReader(bytes), bytes.length)`,
+};
+
+/** Returns the lines of compiled-codecs.ts, in nested lists. */
+export function codecsOf(schema) {
+  const roots = Object.keys(ROOTS).map((name) => schema.get(name));
+  reachedFrom(roots).forEach(check);
+  const rare = Object.entries(RARE).map(([name, side]) => {
+    const library = `libraryCodec<wire.${name}>('${name}')`;
+    const head = `export const ${lowerFirst(name)}Codec =`;
+    if (side === null) return `${head} ${library};`;
+    return [
+      `${head} { ...${library}, ${SIDES[side](name)} };`,
+      (side === 'serialize' ? writer : reader)(schema.get(name)),
+    ];
+  });
+  return [
+    `/**
+ * Readers and writers of the messages of the data path; scripts/schema/codecs.mjs has their rules. Which member of a oneof is set
+ * stays undefined if none is that this version knows: who validates a request refuses it, and a replica ignores such a message.
+ */
+import { ${[...new Set(Object.values(ITEMS_MAX))].join(', ')} } from '../../common/limits.ts';
+import type { Replica } from '../../common/topology.ts';
+import type * as wire from '../protocol/index.ts';
+import { sizeOfPeerMessage, sizeOfReply, sizeOfRequest } from '../protocol/index.ts';
+import { libraryCodec } from './library-codec.ts';
+import { EMPTY_BYTES, ProtoReader, ProtoWriter, tooMany } from './protobuf.ts';
+
+type Writable<T> = { -readonly [Name in keyof T]: T[Name] };
+
+/** The codecs, by the names of their messages. */
+export const compiledCodecs = {`,
+    roots.map(({ name }) => [
+      `  ${lowerFirst(name)}: {`,
+      Object.values(SIDES).map((side) => `    ${side(name)},`),
+      '  },',
+    ]),
+    '};',
+    rare,
+    reachedFrom(roots, Object.keys(RARE)).map((type) =>
+      type.values
+        ? `const ${type.name} = [${quoted(Object.keys(type.values)).join(', ')}] as const;`
+        : ['', writer(type), reader(type)],
+    ),
+  ];
+}
