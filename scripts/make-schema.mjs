@@ -1,7 +1,7 @@
 /**
  * Compiles proto/ringkeep.proto to the three files below. Run it after a change of the schema; with --check it only fails where
  * one of them is out of date, which a test does.
- * Ahead of time, and not when a process starts: a short command pays nothing for it, a bundler sees plain code, and the data path
+ * Ahead of time, and not when a process starts: a short command pays nothing for it, a bundler sees plain code, and a get
  * runs where Node makes no code from strings.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
