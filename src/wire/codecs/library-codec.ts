@@ -1,0 +1,65 @@
+/**
+ * The codecs of protobufjs, for all messages off the data path. They are made of parsed-schema.ts, so no file is read and a client
+ * can be bundled; and each at its first use, so a command pays for the few that it sends.
+ * INVARIANT: they read and write as those of @grpc/proto-loader do with `DECODED_AS`.
+ */
+import protobuf from 'protobufjs/light.js';
+import { assert } from '../../common/errors.ts';
+import { PARSED_SCHEMA } from './parsed-schema.ts';
+import { broken, type MessageCodec } from './protobuf.ts';
+
+/** The options that messages.ts describes the results of. */
+export const DECODED_AS = {
+  longs: Number,
+  enums: String,
+  defaults: true,
+  arrays: true,
+  oneofs: true,
+} as const;
+
+/** The schema's package. */
+export const PACKAGE = 'ringkeep.v1';
+let namespace: protobuf.Namespace | undefined;
+
+/** Returns what the schema says of a message, an enum or a service. */
+export function parsed<T>(name: string): T {
+  const text = PARSED_SCHEMA[name];
+  assert(text !== undefined, `the schema has no ${name}`);
+  return JSON.parse(text);
+}
+
+/** Defines a message or an enum, and those that it names. */
+function define(defined: protobuf.Namespace, name: string): void {
+  if (defined.get(name) !== null) return;
+  const description = parsed<Partial<protobuf.IType>>(name);
+  defined.addJSON({ [name]: description });
+  for (const { type } of Object.values(description.fields ?? {}))
+    if (type in PARSED_SCHEMA) define(defined, type);
+}
+
+function typeOf(name: string): protobuf.Type {
+  namespace ??= new protobuf.Root().define(PACKAGE);
+  define(namespace, name);
+  namespace.root.resolveAll();
+  return namespace.lookupType(name);
+}
+
+/** Returns the codec of a message. */
+export function libraryCodec<T>(name: string): MessageCodec<T> {
+  let type: protobuf.Type | undefined;
+  return {
+    serialize: (message) => {
+      type ??= typeOf(name);
+      return type.encode(type.fromObject(message as object)).finish() as Buffer;
+    },
+    deserialize: (bytes) => {
+      try {
+        type ??= typeOf(name);
+        return type.toObject(type.decode(bytes), DECODED_AS) as T;
+      } catch (error) {
+        // As the compiled codecs refuse, and not with a RangeError.
+        throw broken((error as Error).message);
+      }
+    },
+  };
+}

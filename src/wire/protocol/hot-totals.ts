@@ -1,0 +1,87 @@
+/**
+ * What a cluster is asked for most, out of what its nodes tell: rates of one key are added up, since a key
+ * is read at every replica of its partition. A node that does not answer in time is left out, and named.
+ */
+import { RingkeepError } from '../../common/errors.ts';
+import { HOT_TOLD_DEFAULT, HOT_TOLD_MAX } from '../../common/limits.ts';
+import type { HotRates } from './hot-figures.ts';
+import type { HotKey, HotNode, HotPartition, HotReply, SaltedKey } from './messages.ts';
+
+/** Of each node so many times as many keys are asked for: what is fifth everywhere may be first in the sum. */
+const SPARE = 4;
+
+/** What a node has told, or why it has not. */
+export interface ToldHot {
+  readonly node: string;
+  readonly reply: HotReply | null;
+  readonly problem: string;
+}
+
+/** Returns how many are told of, out of how many were asked for; 0: the default. */
+export function hotLimit(asked: number): number {
+  return Math.min(asked === 0 ? HOT_TOLD_DEFAULT : asked, HOT_TOLD_MAX);
+}
+
+/** Returns those with the most operations, the first one first. */
+function hottest<T extends HotRates>(all: Iterable<T>, limit: number): T[] {
+  return [...all].sort((a, b) => b.reads + b.writes - (a.reads + a.writes)).slice(0, limit);
+}
+
+/** Adds up what nodes have told. */
+export function mergeHot(told: readonly ToldHot[], limit: number): HotReply {
+  const keys = new Map<string, HotKey>();
+  const partitions = new Map<number, HotPartition>();
+  const nodes: HotNode[] = [];
+  // A leader that has not heard of its end yet tells of its keys as well.
+  const salts = new Map<string, SaltedKey>();
+  let seconds = 0;
+  for (const { node, reply, problem } of told) {
+    nodes.push({ node, reads: reply?.reads ?? 0, writes: reply?.writes ?? 0, problem });
+    if (reply === null) continue;
+    seconds = Math.max(seconds, reply.seconds);
+    for (const salted of reply.salts) salts.set(nameOf(salted), salted);
+    for (const key of reply.keys) {
+      const id = nameOf(key);
+      const { reads = 0, writes = 0, error = 0 } = keys.get(id) ?? {};
+      const sums = { reads: key.reads + reads, writes: key.writes + writes, error: key.error + error };
+      keys.set(id, { ...key, ...sums });
+    }
+    for (const one of reply.partitions) {
+      const { reads = 0, writes = 0 } = partitions.get(one.partition) ?? {};
+      partitions.set(one.partition, { ...one, reads: one.reads + reads, writes: one.writes + writes });
+    }
+  }
+  const sum = (of: 'reads' | 'writes'): number => nodes.reduce((total, each) => total + each[of], 0);
+  return {
+    ...{ seconds, reads: sum('reads'), writes: sum('writes') },
+    ...{ keys: hottest(keys.values(), limit), partitions: hottest(partitions.values(), limit) },
+    nodes: nodes.sort((a, b) => a.node.localeCompare(b.node, 'en', { numeric: true })),
+    salts: [...salts.entries()].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, salted]) => salted),
+  };
+}
+
+function nameOf({ keyspace, key }: Pick<HotKey, 'keyspace' | 'key'>): string {
+  return `${keyspace}\0${Buffer.from(key).toString('latin1')}`;
+}
+
+/** Asks all nodes. `limit`: keys and partitions, 0: the default. */
+export async function askHot<T>(
+  nodes: readonly T[],
+  limit: number,
+  nameOf: (node: T) => string,
+  ask: (node: T, limit: number) => Promise<HotReply>,
+): Promise<HotReply> {
+  const wanted = hotLimit(limit);
+  const told = await Promise.all(
+    nodes.map(async (node): Promise<ToldHot> => {
+      try {
+        const reply = await ask(node, Math.min(wanted * SPARE, HOT_TOLD_MAX));
+        return { node: nameOf(node), reply, problem: '' };
+      } catch (error) {
+        if (!(error instanceof RingkeepError)) throw error;
+        return { node: nameOf(node), reply: null, problem: error.message };
+      }
+    }),
+  );
+  return mergeHot(told, wanted);
+}
