@@ -139,7 +139,7 @@ function checkLimits(file, text) {
 
 /** The retried column of docs/ERRORS.md is what the retry policy says. The codes themselves are held by a unit test. */
 function checkRetried() {
-  const policy = read('src/client/retry-policy.ts');
+  const policy = read('src/client/engine/retry-policy.ts');
   const retried = new Set(
     [...policy.matchAll(/\['([A-Z_]+)', '(?:redirect|backoff)'\]/g)].map((match) => match[1]),
   );

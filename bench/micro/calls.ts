@@ -4,8 +4,8 @@
  */
 import { tracingChannel } from 'node:diagnostics_channel';
 import type { Bench } from 'tinybench';
-import { createClient } from '#src/client/client.ts';
-import type { OperationTrace } from '#src/client/tracing.ts';
+import { createClient } from '#src/client/api/client.ts';
+import type { OperationTrace } from '#src/client/engine/tracing.ts';
 import type { SessionHandlers } from '#src/wire/protocol/contract.ts';
 import type { Reply, Value, Welcome } from '#src/wire/protocol/messages.ts';
 import { BATCH, VALUE } from './samples.ts';

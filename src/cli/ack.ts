@@ -4,7 +4,7 @@
  */
 import { Argument, type Command } from 'commander';
 import type { Ack } from '../client/index.ts';
-import { ackName } from '../client/options.ts';
+import { ackName } from '../client/calls/options.ts';
 import { ACK_DEFAULTS, type AckDefaults, type AckLevel } from '../common/topology.ts';
 import { grpcConnector } from '../wire/dial/index.ts';
 import { makeHello } from '../wire/protocol/index.ts';

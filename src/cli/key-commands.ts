@@ -15,7 +15,7 @@ import type {
   Receipt,
   RingkeepClient,
 } from '../client/index.ts';
-import { getStored } from '../client/stored.ts';
+import { getStored } from '../client/features/stored.ts';
 import { TTL_MS_MAX, VALUE_BYTES_CEILING } from '../common/limits.ts';
 import { markedEncoding } from '../common/saved-text.ts';
 import { isInt64, toJson } from '../common/text.ts';

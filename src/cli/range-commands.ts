@@ -5,7 +5,7 @@
 
 import { type Command, Option } from 'commander';
 import type { RangeOptions, ScannedEntry, ScannedKey, Watch } from '../client/index.ts';
-import { type Stored, scanStored, watchStored } from '../client/stored.ts';
+import { type Stored, scanStored, watchStored } from '../client/features/stored.ts';
 import { keyJson } from '../common/text.ts';
 import { type ClusterOptions, count, withClient, withCluster, withKeyspace } from './common-options.ts';
 import { operationsOn } from './key-commands.ts';

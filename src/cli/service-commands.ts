@@ -5,7 +5,7 @@
  */
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { Ack } from '../client/index.ts';
-import { ACKS } from '../client/options.ts';
+import { ACKS } from '../client/calls/options.ts';
 import { RingkeepError } from '../common/errors.ts';
 import {
   PARTITIONS_MAX,

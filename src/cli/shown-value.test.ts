@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { CODEC_TAGS, encodeValue } from '../client/codec.ts';
+import { CODEC_TAGS, encodeValue } from '../client/calls/codec.ts';
 import { toJson } from '../common/text.ts';
 import { shownValue } from './shown-value.ts';
 

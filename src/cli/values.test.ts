@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { CODEC_TAGS, decodeValue, encodeValue } from '../client/codec.ts';
+import { CODEC_TAGS, decodeValue, encodeValue } from '../client/calls/codec.ts';
 import { rowLine, valueLine } from './export-row.ts';
 import { encodeInput } from './values.ts';
 

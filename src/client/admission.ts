@@ -5,9 +5,9 @@
  */
 import { RingkeepError } from '../common/errors.ts';
 import { CLIENT_AT_ONCE, CLIENT_AT_ONCE_BYTES, OVERLOADED_RETRY_AFTER_MS } from '../common/limits.ts';
-import { Backlog, type BacklogHost, weightOf } from './backlog.ts';
+import { Backlog, type BacklogHost, weightOf } from './engine/backlog.ts';
 import type { EngineOptions } from './engine-options.ts';
-import type { Operation } from './operation.ts';
+import type { Operation } from './engine/operation.ts';
 
 interface AdmissionHost extends BacklogHost {
   /** Its signal was aborted. */

@@ -1,9 +1,9 @@
 /** What a client's engine works with. */
 import type { Clock } from '../common/clock.ts';
-import type { ClientReporter } from './events.ts';
-import type { HistoryRecorder } from './history.ts';
-import type { Transport } from './link.ts';
-import type { RetryOptions } from './retry-policy.ts';
+import type { ClientReporter } from './engine/events.ts';
+import type { HistoryRecorder } from './engine/history.ts';
+import type { Transport } from './engine/lane.ts';
+import type { RetryOptions } from './engine/retry-policy.ts';
 
 /** What the engine is given. */
 export interface EngineOptions {

@@ -8,8 +8,8 @@
 // declarations: they use EventEmitter and AsyncDisposable, which a project that names no types does not know.
 /// <reference types="node" preserve="true" />
 import { grpcConnector } from '../wire/dial/index.ts';
-import { createClient, type RingkeepClient } from './client.ts';
-import type { ConnectOptions } from './options.ts';
+import { createClient, type RingkeepClient } from './api/client.ts';
+import type { ConnectOptions } from './calls/options.ts';
 
 /**
  * Creates a client of a cluster. Connects when it is first used, so a wrong address shows as UNAVAILABLE of
@@ -53,17 +53,17 @@ export type {
   SaltedKey,
   SaltOptions,
   UnsaltOptions,
-} from './admin.ts';
-export type { BatchConditions, BatchItemResult, BatchOperation, BatchReceipt } from './batch.ts';
-export { RingkeepClient } from './client.ts';
-export { CODEC_TAGS, type CodecName, decodeValue, encodeValue } from './codec.ts';
-export type { ClientEvents, ClientLogger } from './events.ts';
-export type { Fence } from './fence.ts';
-export { Keyspace } from './keyspace.ts';
-export type { Key, PutResult } from './keyspace-context.ts';
-export type { Lease } from './lease.ts';
-export type { Lock } from './lock.ts';
-export type { CacheFigures, CacheOptions } from './near-cache.ts';
+} from './api/admin.ts';
+export type { BatchConditions, BatchItemResult, BatchOperation, BatchReceipt } from './calls/batch.ts';
+export { RingkeepClient } from './api/client.ts';
+export { CODEC_TAGS, type CodecName, decodeValue, encodeValue } from './calls/codec.ts';
+export type { ClientEvents, ClientLogger } from './engine/events.ts';
+export type { Fence } from './calls/fence.ts';
+export { Keyspace } from './api/keyspace.ts';
+export type { Key, PutResult } from './features/context.ts';
+export type { Lease } from './features/lease.ts';
+export type { Lock } from './features/lock.ts';
+export type { CacheFigures, CacheOptions } from './features/near-cache.ts';
 export type {
   Ack,
   AddOptions,
@@ -81,14 +81,14 @@ export type {
   ReadOptions,
   TouchOptions,
   WriteOptions,
-} from './options.ts';
+} from './calls/options.ts';
 export type { PageOptions } from './pages.ts';
-export type { RangeOptions } from './range.ts';
-export { ReadView } from './read-view.ts';
-export type { CounterReceipt, Entry, Receipt, ScanPage, ScanRow } from './results.ts';
-export type { RetryOptions } from './retry-policy.ts';
-export type { CountOptions, ScannedEntry, ScannedKey, ScanOptions } from './scan.ts';
-export { Session } from './session.ts';
-export type { AttemptTrace, OperationTrace, RetryTrace } from './tracing.ts';
-export type { UpdateResult } from './update.ts';
-export { type Change, Watch, type WatchOptions } from './watch.ts';
+export type { RangeOptions } from './features/range.ts';
+export { ReadView } from './features/read-view.ts';
+export type { CounterReceipt, Entry, Receipt, ScanPage, ScanRow } from './calls/results.ts';
+export type { RetryOptions } from './engine/retry-policy.ts';
+export type { CountOptions, ScannedEntry, ScannedKey, ScanOptions } from './features/scan.ts';
+export { Session } from './calls/session.ts';
+export type { AttemptTrace, OperationTrace, RetryTrace } from './engine/tracing.ts';
+export type { UpdateResult } from './features/update.ts';
+export { type Change, Watch, type WatchOptions } from './features/watch.ts';

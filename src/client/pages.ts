@@ -4,10 +4,10 @@
  */
 import { assert, RingkeepError } from '../common/errors.ts';
 import { KEYSPACE_BYTES_MAX, PARTITIONS_MAX, SCAN_BYTES_MAX } from '../common/limits.ts';
-import type { Engine } from './engine.ts';
-import { DEFAULT_READ, NO_WRITE } from './operation.ts';
-import { checkNames, checkTimeout } from './options.ts';
-import type { ScanPage } from './results.ts';
+import type { Engine } from './engine/runner.ts';
+import { DEFAULT_READ, NO_WRITE } from './engine/operation.ts';
+import { checkNames, checkTimeout } from './calls/options.ts';
+import type { ScanPage } from './calls/results.ts';
 
 /** What to read. */
 export interface PageOptions {

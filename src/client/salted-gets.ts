@@ -5,7 +5,7 @@
 import { toLatin1 } from '../common/bytes.ts';
 import type { RingkeepError } from '../common/errors.ts';
 import { isHomeward, SaltHints, type Value } from '../wire/protocol/index.ts';
-import type { Operation } from './operation.ts';
+import type { Operation } from './engine/operation.ts';
 
 const NOWHERE: readonly number[] = [];
 

@@ -7,9 +7,9 @@
  * INVARIANT: a write holds a sequence from its admission to its end, through all attempts.
  */
 import { NO_BYTES } from '../common/bytes.ts';
-import type { Operation } from './operation.ts';
-import type { Receipt } from './results.ts';
-import { PartitionSequences } from './sequences.ts';
+import type { Operation } from './engine/operation.ts';
+import type { Receipt } from './calls/results.ts';
+import { PartitionSequences } from './engine/dedup.ts';
 
 interface Window {
   readonly sequences: PartitionSequences;

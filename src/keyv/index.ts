@@ -7,9 +7,9 @@
  */
 import { EventEmitter } from 'node:events';
 import { connect, type Keyspace, type PutOptions, type RingkeepClient } from '../client/index.ts';
-import { inTurn } from '../client/many.ts';
-import { type Ack, checkAck, checkNames } from '../client/options.ts';
-import { retryClass } from '../client/retry-policy.ts';
+import { inTurn } from '../client/features/concurrency.ts';
+import { type Ack, checkAck, checkNames } from '../client/calls/options.ts';
+import { retryClass } from '../client/engine/retry-policy.ts';
 import { RingkeepError } from '../common/errors.ts';
 import { TTL_MS_MAX } from '../common/limits.ts';
 import { Entries } from './entries.ts';

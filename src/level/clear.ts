@@ -4,11 +4,11 @@
  * What another process writes between the page that has a key and its deletion goes with it, as if it had been written before.
  */
 
-import type { Keyspace } from '../client/keyspace.ts';
-import { inTurn } from '../client/many.ts';
-import { partitionsOf } from '../client/range.ts';
-import type { ScanPage, ScanRow } from '../client/results.ts';
-import { type PageQuery, readPage, scanRows } from '../client/scan.ts';
+import type { Keyspace } from '../client/api/keyspace.ts';
+import { inTurn } from '../client/features/concurrency.ts';
+import { partitionsOf } from '../client/features/range.ts';
+import type { ScanPage, ScanRow } from '../client/calls/results.ts';
+import { type PageQuery, readPage, scanRows } from '../client/features/scan.ts';
 import { NO_BYTES } from '../common/bytes.ts';
 import { BATCH_OPERATIONS_MAX } from '../common/limits.ts';
 import type { Moment } from './rows.ts';

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { isEmpty } from '../client/range.ts';
+import { isEmpty } from '../client/features/range.ts';
 import { hashTag } from '../common/hash.ts';
 import { KEY_BYTES_MAX } from '../common/limits.ts';
 import { type Bounds, keyOf, layoutOf, soughtRange, storedKey, storedRange } from './layout.ts';

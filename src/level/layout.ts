@@ -5,7 +5,7 @@
  * INVARIANT: stored keys have the order of the keys, and different keys are stored under different ones.
  */
 
-import { behind, type Range, rangeOf } from '../client/range.ts';
+import { behind, type Range, rangeOf } from '../client/features/range.ts';
 import { RingkeepError } from '../common/errors.ts';
 import { hashTag } from '../common/hash.ts';
 import { KEY_BYTES_MAX } from '../common/limits.ts';

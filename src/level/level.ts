@@ -10,14 +10,14 @@ import {
   AbstractLevel,
   type AbstractSnapshot,
 } from 'abstract-level';
-import { RingkeepClient } from '../client/client.ts';
+import { RingkeepClient } from '../client/api/client.ts';
 import { connect } from '../client/index.ts';
-import type { Keyspace } from '../client/keyspace.ts';
-import { inTurn } from '../client/many.ts';
-import { checkSignal } from '../client/options.ts';
-import { isEmpty } from '../client/range.ts';
-import type { ScanRow } from '../client/results.ts';
-import type { PageQuery } from '../client/scan.ts';
+import type { Keyspace } from '../client/api/keyspace.ts';
+import { inTurn } from '../client/features/concurrency.ts';
+import { checkSignal } from '../client/calls/options.ts';
+import { isEmpty } from '../client/features/range.ts';
+import type { ScanRow } from '../client/calls/results.ts';
+import type { PageQuery } from '../client/features/scan.ts';
 import { asBuffer, toLatin1 } from '../common/bytes.ts';
 import { assert, RingkeepError } from '../common/errors.ts';
 import { SCAN_BYTES_MAX } from '../common/limits.ts';

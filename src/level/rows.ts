@@ -3,12 +3,12 @@
  * itself, and a read view keeps it where that page is not all that may be read. Spread over partitions, rows are shown as they are when they are reached.
  */
 
-import { CODEC_TAGS } from '../client/codec.ts';
-import type { KeyspaceContext } from '../client/keyspace-context.ts';
-import { behind, partitionsOf } from '../client/range.ts';
-import { ReadView } from '../client/read-view.ts';
-import type { ScanPage, ScanRow } from '../client/results.ts';
-import { type PageQuery, readPage, scanRows } from '../client/scan.ts';
+import { CODEC_TAGS } from '../client/calls/codec.ts';
+import type { KeyspaceContext } from '../client/features/context.ts';
+import { behind, partitionsOf } from '../client/features/range.ts';
+import { ReadView } from '../client/features/read-view.ts';
+import type { ScanPage, ScanRow } from '../client/calls/results.ts';
+import { type PageQuery, readPage, scanRows } from '../client/features/scan.ts';
 import { NO_BYTES, toLatin1 } from '../common/bytes.ts';
 import { assert, RingkeepError } from '../common/errors.ts';
 import { hashTag, partitionOf } from '../common/hash.ts';

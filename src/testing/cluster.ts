@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay, setImmediate as nextTurn } from 'node:timers/promises';
 import { type ConnectOptions, connect, type Key, type RingkeepClient } from '../client/index.ts';
-import { checkNames, encodeKey } from '../client/options.ts';
+import { checkNames, encodeKey } from '../client/calls/options.ts';
 import { RingkeepError } from '../common/errors.ts';
 import { partitionOf } from '../common/hash.ts';
 import { REQUEST_TIMEOUT_MS_MAX, TTL_MS_MAX } from '../common/limits.ts';

@@ -1,8 +1,8 @@
 /** Inputs that lead a library astray, each spelled out: a seed means other bytes as soon as a sample changes. */
 import { expect, it } from 'vitest';
-import { CODEC_TAGS, decodeValue } from '../../src/client/codec.ts';
-import { Session } from '../../src/client/session.ts';
-import { positionsOf } from '../../src/client/watch-position.ts';
+import { CODEC_TAGS, decodeValue } from '../../src/client/calls/codec.ts';
+import { Session } from '../../src/client/calls/session.ts';
+import { positionsOf } from '../../src/client/features/watch-position.ts';
 import { toJson } from '../../src/common/text.ts';
 import { methods } from '../../src/wire/codecs/schema.ts';
 

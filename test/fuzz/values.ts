@@ -1,9 +1,9 @@
 /** Stored values, as a client and as a node decode them, and the tokens of sessions and watches. */
 import { deepStrictEqual } from 'node:assert';
 import { Packr, pack } from 'msgpackr';
-import { CODEC_TAGS, decodeValue, encodeValue } from '../../src/client/codec.ts';
-import { Session } from '../../src/client/session.ts';
-import { positionsOf, tokenOf } from '../../src/client/watch-position.ts';
+import { CODEC_TAGS, decodeValue, encodeValue } from '../../src/client/calls/codec.ts';
+import { Session } from '../../src/client/calls/session.ts';
+import { positionsOf, tokenOf } from '../../src/client/features/watch-position.ts';
 import { CODEC_COUNTER, toJson } from '../../src/common/text.ts';
 import * as layout from '../../src/node/core/layout.ts';
 import { oneOf, type Target } from './target.ts';

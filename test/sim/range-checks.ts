@@ -3,7 +3,7 @@
  * than anybody had been shown before it was asked for; in a read view that entry stays the same. An answer of a watch tells what the committed
  * entries up to its index have done, each once and in order. The ghost is what they are compared with, entry by entry.
  */
-import type { ScanPage, ScanRow } from '../../src/client/results.ts';
+import type { ScanPage, ScanRow } from '../../src/client/calls/results.ts';
 import { toLatin1 } from '../../src/common/bytes.ts';
 import { CODEC_COUNTER } from '../../src/common/text.ts';
 import { keyCommands } from '../../src/node/core/entry.ts';

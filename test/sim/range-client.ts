@@ -2,13 +2,13 @@
  * A simulated client that reads ranges of keys and watches them: the production engine on virtual time, through routers or straight to the nodes. What is asked and
  * what the answers mean is for scanner.ts and watcher.ts.
  */
-import { DirectRoutes } from '../../src/client/direct.ts';
-import { Engine } from '../../src/client/engine.ts';
-import { ClientReporter } from '../../src/client/events.ts';
-import { DEFAULT_READ, NO_WRITE, Operation } from '../../src/client/operation.ts';
-import type { ScanPage } from '../../src/client/results.ts';
-import { RETRY_DEFAULTS } from '../../src/client/retry-policy.ts';
-import { RoutedRoutes } from '../../src/client/routed.ts';
+import { DirectRoutes } from '../../src/client/engine/direct.ts';
+import { Engine } from '../../src/client/engine/runner.ts';
+import { ClientReporter } from '../../src/client/engine/events.ts';
+import { DEFAULT_READ, NO_WRITE, Operation } from '../../src/client/engine/operation.ts';
+import type { ScanPage } from '../../src/client/calls/results.ts';
+import { RETRY_DEFAULTS } from '../../src/client/engine/retry-policy.ts';
+import { RoutedRoutes } from '../../src/client/engine/routed.ts';
 import { NO_BYTES } from '../../src/common/bytes.ts';
 import type { RingkeepError } from '../../src/common/errors.ts';
 import { VALUE_BYTES_CEILING } from '../../src/common/limits.ts';

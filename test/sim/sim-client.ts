@@ -11,9 +11,9 @@ import {
   RETRY_DEFAULTS,
   RetryBudget,
   retryClass,
-} from '../../src/client/retry-policy.ts';
-import { PartitionSequences, type SessionPin } from '../../src/client/sequences.ts';
-import { Session } from '../../src/client/session.ts';
+} from '../../src/client/engine/retry-policy.ts';
+import { PartitionSequences, type SessionPin } from '../../src/client/engine/dedup.ts';
+import { Session } from '../../src/client/calls/session.ts';
 import { toLatin1 } from '../../src/common/bytes.ts';
 import { assert, type ErrorCode, type Outcome } from '../../src/common/errors.ts';
 import { partitionOf } from '../../src/common/hash.ts';

@@ -3,12 +3,12 @@
  * time. It asks for the same kinds of operations as a direct client (sim-client.ts) and passes the same checks.
  * It takes no decision of its own.
  */
-import { Engine } from '../../src/client/engine.ts';
-import { ClientReporter } from '../../src/client/events.ts';
-import { Operation as Call } from '../../src/client/operation.ts';
-import { RETRY_DEFAULTS } from '../../src/client/retry-policy.ts';
-import { RoutedRoutes } from '../../src/client/routed.ts';
-import { Session } from '../../src/client/session.ts';
+import { Engine } from '../../src/client/engine/runner.ts';
+import { ClientReporter } from '../../src/client/engine/events.ts';
+import { Operation as Call } from '../../src/client/engine/operation.ts';
+import { RETRY_DEFAULTS } from '../../src/client/engine/retry-policy.ts';
+import { RoutedRoutes } from '../../src/client/engine/routed.ts';
+import { Session } from '../../src/client/calls/session.ts';
 import { toLatin1 } from '../../src/common/bytes.ts';
 import { assert } from '../../src/common/errors.ts';
 import { partitionOf } from '../../src/common/hash.ts';

@@ -2,10 +2,10 @@
  * What the client's tests share: a client that ends with its test, its error, and waiting for a condition.
  */
 import { onTestFinished } from 'vitest';
-import type { AdminTransport } from '../../src/client/admin.ts';
-import { createClient, type RingkeepClient } from '../../src/client/client.ts';
-import type { Transport } from '../../src/client/link.ts';
-import type { ConnectOptions } from '../../src/client/options.ts';
+import type { AdminTransport } from '../../src/client/api/admin.ts';
+import { createClient, type RingkeepClient } from '../../src/client/api/client.ts';
+import type { Transport } from '../../src/client/engine/lane.ts';
+import type { ConnectOptions } from '../../src/client/calls/options.ts';
 import { RingkeepError } from '../../src/common/errors.ts';
 
 /** Creates a client that is destroyed after the test. */

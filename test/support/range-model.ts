@@ -3,8 +3,8 @@
  * long as it is told to, and it answers in pages as small as chance has it. It knows nothing of replicas, nor of how the nodes do that.
  */
 
-import type { RingkeepClient } from '../../src/client/client.ts';
-import type { ConnectOptions } from '../../src/client/options.ts';
+import type { RingkeepClient } from '../../src/client/api/client.ts';
+import type { ConnectOptions } from '../../src/client/calls/options.ts';
 import { partitionOf } from '../../src/common/hash.ts';
 import type { Random } from '../../src/common/random.ts';
 import type { Change, Reply, Request, Row } from '../../src/wire/protocol/messages.ts';

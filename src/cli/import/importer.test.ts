@@ -1,6 +1,6 @@
 import { Readable } from 'node:stream';
 import { describe, expect, it } from 'vitest';
-import { decodeValue } from '../../client/codec.ts';
+import { decodeValue } from '../../client/calls/codec.ts';
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import type { Row } from '../export-row.ts';
 import { type BadLine, NOTHING_DONE } from './checkpoint.ts';

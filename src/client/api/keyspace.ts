@@ -1,0 +1,482 @@
+/**
+ * The operations on one keyspace: what they promise, and their way to the engine; how they are checked and encoded is specs.ts. It
+ * holds no state but its name and defaults. `db.put` and its like are the same operations on the default keyspace.
+ */
+import { RingkeepError } from '../../common/errors.ts';
+import { CODEC_TAG_MAX } from '../../common/limits.ts';
+import type { BatchOperation, BatchReceipt } from '../calls/batch.ts';
+import * as bulk from '../features/bulk.ts';
+import { CODEC_TAGS, encodeValue } from '../calls/codec.ts';
+import { type Key, type KeyspaceContext, type PutResult, refused } from '../features/context.ts';
+import type { Lease } from '../features/lease.ts';
+import { type Lock, takeLease, takeLock, tryLock } from '../features/lock.ts';
+import type { CacheFigures } from '../features/near-cache.ts';
+import type { OperationSpec } from '../engine/operation.ts';
+import {
+  type AddOptions,
+  type ConditionalOptions,
+  checkAck,
+  checkDelta,
+  checkNames,
+  checkTtl,
+  type FencedOptions,
+  type IncrementOptions,
+  type LeaseOptions,
+  LIVING_NAMES,
+  type LivingOptions,
+  type PutOptions,
+  type ReadOptions,
+  type TouchOptions,
+  type WriteOptions,
+} from '../calls/options.ts';
+import { rangeOf } from '../features/range.ts';
+import { ReadView } from '../features/read-view.ts';
+import type { CounterReceipt, Entry, Receipt } from '../calls/results.ts';
+import {
+  type CountOptions,
+  countQuery,
+  countRows,
+  entryOf,
+  keyOf,
+  type ScannedEntry,
+  type ScannedKey,
+  type ScanOptions,
+  scanned,
+  scanQuery,
+} from '../features/scan.ts';
+import { NO_OPTIONS, Specs } from '../calls/specs.ts';
+import { runUpdate, type UpdateResult } from '../features/update.ts';
+import { Watch, type WatchOptions } from '../features/watch.ts';
+
+export type { Key, PutResult } from '../features/context.ts';
+
+/**
+ * A named part of the key space with its own codec. Keys of different keyspaces never meet: key `1` of
+ * keyspace `sessions` is another one than key `s1` of keyspace `session`.
+ *
+ * @example
+ * const sessions = db.keyspace<Session>('sessions', { codec: 'json' });
+ * await sessions.put('1', { user: 'ada' });
+ */
+export class Keyspace<T = unknown> {
+  readonly #context: KeyspaceContext;
+  readonly #specs: Specs<T>;
+
+  /** @internal Use `db.keyspace(name)`. */
+  constructor(context: KeyspaceContext) {
+    this.#context = context;
+    this.#specs = new Specs(context);
+  }
+
+  /** Name of the keyspace; empty for the default one. */
+  get name(): string {
+    return this.#context.name;
+  }
+
+  /** What the near cache of this object has done; null: it has none. */
+  get cacheFigures(): CacheFigures | null {
+    return this.#context.cache?.figures ?? null;
+  }
+
+  /** Sends a get, or answers it from the near cache, unless it asks for a level. */
+  #read<R>(spec: OperationSpec, { read }: ReadOptions): Promise<R> {
+    const { engine, cache } = this.#context;
+    return cache === null || read !== undefined ? engine.submit<R>(spec) : cache.read<R>(spec);
+  }
+
+  /** Sends a write, past the near cache. */
+  #write<R extends Receipt>(spec: OperationSpec): Promise<R> {
+    const { engine, cache } = this.#context;
+    return cache === null ? engine.submit<R>(spec) : cache.write<R>(spec);
+  }
+
+  /**
+   * Writes a `value` and resolves with a receipt once it is acknowledged at the wanted level. Takes effect at
+   * most once, whatever had to be retried.
+   *
+   * With `ifAbsent`, `ifExists` or `ifVersion` it is written only if that holds. If it does not, the receipt says
+   * `applied: false` with the version of the value that was there, 0 for none: no error. Not with `ack: 'leader'`, since
+   * that is known at commit only (CONDITION_UNSUPPORTED). With `ttlMs` the value goes after that time; without, it stays,
+   * whatever the value before it had.
+   *
+   * Rejects with RingkeepError. `error.outcome` tells whether the write is in effect: `not_applied`,
+   * `unknown` (it may be), or `applied` (ACK_NOT_REACHED: it is, but fewer voters than asked for had it in
+   * time).
+   *
+   * @example
+   * const receipt = await db.put('user:1', { name: 'Ada' }, { ack: 'all' });
+   * const { applied } = await db.put('user:1', { name: 'Eve' }, { ifAbsent: true });
+   * await db.put('session:1', { user: 1 }, { ttlMs: 30 * 60_000 });
+   */
+  put(key: Key, value: T, options: PutOptions = NO_OPTIONS): Promise<Receipt> {
+    try {
+      return this.#write(this.#specs.put(key, value, options));
+    } catch (error) {
+      return refused(error);
+    }
+  }
+
+  /**
+   * Reads a value, linearizably: at or above every write that was acknowledged before the call. Resolves with
+   * `undefined` for an absent key. The value is decoded by the codec it was stored with.
+   *
+   * @example
+   * const user = await db.get('user:1');
+   */
+  get(key: Key, options: ReadOptions = NO_OPTIONS): Promise<T | undefined> {
+    try {
+      return this.#read<T | undefined>(this.#specs.read(key, 'value', options), options);
+    } catch (error) {
+      return refused(error);
+    }
+  }
+
+  /**
+   * Reads a value with its version. Resolves with `undefined` for an absent key.
+   *
+   * @example
+   * const entry = await db.getEntry('user:1');
+   * if (entry !== undefined) console.log(entry.version, entry.value);
+   */
+  getEntry(key: Key, options: ReadOptions = NO_OPTIONS): Promise<Entry<T> | undefined> {
+    try {
+      return this.#read<Entry<T> | undefined>(this.#specs.read(key, 'entry', options), options);
+    } catch (error) {
+      return refused(error);
+    }
+  }
+
+  /**
+   * Deletes a key and resolves with a receipt, also if it was absent. Conditions and errors as with `put`.
+   *
+   * @example
+   * await db.delete('user:1');
+   */
+  delete(key: Key, options: ConditionalOptions = NO_OPTIONS): Promise<Receipt> {
+    try {
+      return this.#write(this.#specs.write('delete', 'receipt', key, options, {}));
+    } catch (error) {
+      return refused(error);
+    }
+  }
+
+  /**
+   * Lets what a key holds go after `ttlMs` from now, whatever time it had. It gets a new version. If the key is absent, or a
+   * condition does not hold, the receipt says `applied: false`. Not with `ack: 'leader'` (CONDITION_UNSUPPORTED).
+   *
+   * @example
+   * await db.expire('session:1', 30 * 60_000);
+   */
+  expire(key: Key, ttlMs: number, options: TouchOptions = NO_OPTIONS): Promise<Receipt> {
+    try {
+      const living = { ttlMs: checkTtl(ttlMs) };
+      return this.#write(this.#specs.write('touch', 'receipt', key, options, living));
+    } catch (error) {
+      return refused(error);
+    }
+  }
+
+  /**
+   * Lets what a key holds stay, whatever time it had. Otherwise as `expire`.
+   *
+   * @example
+   * await db.persist('session:1');
+   */
+  persist(key: Key, options: TouchOptions = NO_OPTIONS): Promise<Receipt> {
+    try {
+      return this.#write(this.#specs.write('touch', 'receipt', key, options, {}));
+    } catch (error) {
+      return refused(error);
+    }
+  }
+
+  /**
+   * Changes a value that depends on what is there: calls `compute` with the `current` value (`undefined` if absent), and writes
+   * what it returns (with `ttlMs`, if that is given), unless another write has come between; then it is called again with the
+   * newer value. So it must have no effects of its own. If it returns `undefined`, nothing is written.
+   *
+   * Rejects with what `compute` throws, or with RingkeepError: as `put`, and DEADLINE_EXCEEDED (`not_applied`) when
+   * others were faster each time. After an `unknown` outcome it is not tried again.
+   *
+   * @example
+   * const { value } = await db.update('user:1', (user) => ({ ...user, visits: (user?.visits ?? 0) + 1 }));
+   */
+  async update(
+    key: Key,
+    compute: (current: T | undefined) => T | undefined | Promise<T | undefined>,
+    options: LivingOptions = NO_OPTIONS,
+  ): Promise<UpdateResult<T>> {
+    checkNames('update', options, LIVING_NAMES);
+    checkTtl(options.ttlMs);
+    if (typeof compute !== 'function') {
+      throw new RingkeepError('INVALID_ARGUMENT', 'update takes a function that computes the value');
+    }
+    this.#specs.refuseEarly(checkAck(options.ack, this.#context.ack));
+    return runUpdate(this, key, compute, options, this.#specs.deadline(options));
+  }
+
+  /**
+   * Reads many keys; resolves with their values in the order of the keys. Every read is linearizable, all of
+   * them together are no snapshot. Rejects with the first error.
+   *
+   * @example
+   * const [ada, alan] = await db.getMany(['user:1', 'user:2']);
+   */
+  getMany(keys: Iterable<Key>, options: ReadOptions = NO_OPTIONS): Promise<(T | undefined)[]> {
+    return bulk.getMany(this, keys, options);
+  }
+
+  /**
+   * Writes many entries and resolves with one result per entry, in their order. A failed entry is a result,
+   * never a rejection; each entry is a write of its own, there is no transaction around them. Of a key that
+   * is given twice, either value may win.
+   *
+   * @example
+   * const results = await db.putMany([['user:1', ada], ['user:2', alan]]);
+   * const failed = results.filter((result) => !result.ok);
+   */
+  putMany(entries: Iterable<readonly [Key, T]>, options: LivingOptions = NO_OPTIONS): Promise<PutResult[]> {
+    return bulk.putMany(this, entries, options);
+  }
+
+  /**
+   * Deletes many keys and resolves with one result per key, in their order, also for those that were absent. As with `putMany`, a failed
+   * one is a result, never a rejection, and there is no transaction around them.
+   *
+   * @example
+   * const results = await db.deleteMany(['user:1', 'user:2']);
+   * const failed = results.filter((result) => !result.ok);
+   */
+  deleteMany(keys: Iterable<Key>, options: WriteOptions = NO_OPTIONS): Promise<PutResult[]> {
+    return bulk.deleteMany(this, keys, options);
+  }
+
+  /**
+   * Deletes the keys that begin with `prefix`, each by itself, and resolves with how many. `''` is all of the keyspace; `undefined` is refused.
+   * What is written meanwhile may go or stay. `timeoutMs` is the time of each page and each delete.
+   *
+   * Rejects with the first error, as `delete` does; its outcome is `unknown` if a part may be gone. It can be called again.
+   *
+   * @example
+   * const deleted = await db.clear('draft:');
+   */
+  clear(prefix: Key, options: WriteOptions = NO_OPTIONS): Promise<number> {
+    return bulk.clear(this, prefix, options);
+  }
+
+  /**
+   * Adds `delta`, which may be negative, to a counter of 64 bits, which starts at 0, and resolves with its value after.
+   * Takes effect at most once, whatever had to be retried. `get` reads a counter as a number, or beyond the exact ones as a
+   * bigint; `delete` ends it. With `ttlMs` a counter that this call makes goes after that time.
+   *
+   * Rejects with NOT_A_COUNTER if the key holds a value that was put, COUNTER_OVERFLOW if the sum does not fit (both
+   * `not_applied`), or as `put`. Not with `ack: 'leader'` (CONDITION_UNSUPPORTED).
+   *
+   * @example
+   * const { value } = await db.increment('visits');
+   * await db.increment('stock:7', -3);
+   */
+  increment(
+    key: Key,
+    delta: number | bigint = 1,
+    options: IncrementOptions = NO_OPTIONS,
+  ): Promise<CounterReceipt> {
+    try {
+      const what = { delta: checkDelta(delta), ttlMs: checkTtl(options.ttlMs) };
+      return this.#write(this.#specs.write('increment', 'counter', key, options, what));
+    } catch (error) {
+      return refused(error);
+    }
+  }
+
+  /**
+   * Adds `delta` to a counter as `increment` does, and resolves without its value. So any part of a counter that was salted
+   * (docs/HOT-KEYS.md) may take it: `partition` of the receipt says which one has, and `version` is 0 where that was a sub-counter, which
+   * writes no version of the key. While a counter is salted it takes nothing else (COUNTER_SALTED, `not_applied`), and where it was salted
+   * for one delta, only that.
+   *
+   * @example
+   * await db.add('visits');
+   */
+  add(key: Key, delta: number | bigint = 1, options: AddOptions = NO_OPTIONS): Promise<Receipt> {
+    try {
+      const what = { delta: checkDelta(delta), ttlMs: checkTtl(options.ttlMs), unread: true };
+      return this.#write(this.#specs.write('increment', 'receipt', key, options, what));
+    } catch (error) {
+      return refused(error);
+    }
+  }
+
+  /**
+   * Writes several keys at once: all of it takes effect, under one version, or nothing. Each operation may have a condition, a
+   * `check` is nothing else; all of them are judged by what was there before the batch. If one does not hold, the receipt says
+   * `applied: false`, and `results` which, with the version that was there.
+   *
+   * All keys have the same hash tag (`{...}` in the key), so that they lie in one partition, and none stands twice; else
+   * CROSS_PARTITION or INVALID_ARGUMENT. At most 1,024 operations, 128 of them increments or with conditions, and 8 MiB of keys
+   * and values (BATCH_TOO_LARGE). Otherwise
+   * rejects as `put` and `increment`. With `ack: 'leader'` only if nothing depends on what is there.
+   *
+   * @example
+   * const { applied } = await db.batch([
+   *   { type: 'increment', key: 'stock:{tea}', delta: -2 },
+   *   { type: 'put', key: 'order:{tea}:7', value: { amount: 2 }, ifAbsent: true },
+   * ]);
+   */
+  batch(operations: Iterable<BatchOperation<T>>, options: FencedOptions = NO_OPTIONS): Promise<BatchReceipt> {
+    try {
+      return this.#write(this.#specs.batch(operations, options));
+    } catch (error) {
+      return refused(error);
+    }
+  }
+
+  /**
+   * Yields the entries whose keys begin with `prefix`, in the order of their bytes (for text, of its UTF-8), or against it with `reverse`. `gt`, `gte`, `lt` and
+   * `lte` bound them further. Only a few pages are held, however long it takes; `break` ends it.
+   *
+   * Each page is a linearizable read of one partition, all together no snapshot: a key that is there all the time comes once, with the value of some
+   * moment during the scan; one that comes or goes meanwhile may be told or not. `view` shows one moment. It goes on across failovers and moves. Keys with
+   * one hash tag lie in one partition: a prefix that has a whole `{tag}` asks that one alone.
+   *
+   * Throws RingkeepError as `get` does.
+   *
+   * @example
+   * for await (const { key, value } of db.scan('user:', { limit: 100 })) console.log(key, value);
+   */
+  scan(prefix: Key = '', options: ScanOptions = {}): AsyncGenerator<ScannedEntry<T>, void, undefined> {
+    const query = scanQuery(this.#context, rangeOf(prefix, options), 'SCAN_ROWS', options);
+    return scanned(this.#context, query, entryOf<T>);
+  }
+
+  /**
+   * Yields the keys that `scan` would, without their values, which are not sent.
+   *
+   * @example
+   * for await (const { key, version } of db.keys('user:')) console.log(key, version);
+   */
+  keys(prefix: Key = '', options: ScanOptions = {}): AsyncGenerator<ScannedKey, void, undefined> {
+    const query = scanQuery(this.#context, rangeOf(prefix, options), 'SCAN_KEYS', options);
+    return scanned(this.#context, query, keyOf);
+  }
+
+  /**
+   * Resolves with how many keys begin with `prefix` and are within the bounds. The nodes read them all, and tell numbers only. Promises what
+   * `scan` does.
+   *
+   * @example
+   * const users = await db.count('user:');
+   */
+  async count(prefix: Key = '', options: CountOptions = {}): Promise<number> {
+    return countRows(this.#context, countQuery(this.#context, rangeOf(prefix, options), options));
+  }
+
+  /**
+   * Opens a read view: all keys with the hash tag of `key` as they are now, linearizably, for as long as it is read. Close it: its node keeps what it
+   * shows, and a bounded number of views (OVERLOADED). It outlives a change of the leader; when its node stops, reads reject with VIEW_GONE.
+   *
+   * @example
+   * const view = await db.view('{cart:7}');
+   * try {
+   *   for await (const { key, value } of view.scan('{cart:7}')) console.log(key, value);
+   * } finally {
+   *   await view.close();
+   * }
+   */
+  async view(key: Key): Promise<ReadView<T>> {
+    return ReadView.open<T>(this.#context, key);
+  }
+
+  /**
+   * Watches keys that begin with `prefix`: every committed change from now on, once, and of each key in order. With `from` it goes on behind the `token` of
+   * an earlier watch; with `snapshot` it tells what is there first. It ends with `break`, `close()`, its `signal`, or the client. While nobody takes
+   * its changes nothing is held for it; who comes back when the log does not reach back any more gets TOO_OLD.
+   *
+   * @example
+   * const changes = db.watch('user:', { snapshot: true });
+   * setTimeout(() => changes.close(), 100);
+   * for await (const { type, key, value } of changes) console.log(type, key, value);
+   */
+  watch(prefix: Key = '', options: WatchOptions = {}): Watch<T> {
+    return new Watch<T>(this.#context, prefix, options);
+  }
+
+  /**
+   * Puts `value`, which stays only as long as this process renews it, as for a service that registers itself. Waits while the key has a value, so
+   * that who restarts has it once the time of its former self is over. Other writes of the key end the lease.
+   *
+   * Rejects with RingkeepError: DEADLINE_EXCEEDED (`not_applied`) if the key had a value for all of `timeoutMs`, or as `put`.
+   * After `unknown` it may be there until its time is over. `signal` ends the wait, not the lease.
+   *
+   * @example
+   * const lease = await db.lease('service:web:2', { address: '10.0.0.8:80' }, { ttlMs: 3_000 });
+   * await lease.release();
+   */
+  async lease(key: Key, value: T, options: LeaseOptions = NO_OPTIONS): Promise<Lease> {
+    const { codec } = this.#context;
+    const encoded = { value: encodeValue(codec, value), codec: CODEC_TAGS[codec] };
+    return takeLease(this.#rows, key, encoded, options, this.#context);
+  }
+
+  /**
+   * Takes a lock, which one holder has at a time, and renews it until it is released; waits while somebody else has it, in no order. A
+   * lock by itself keeps nobody from writing: a process may be paused, and go on when its lock is another's. So write with
+   * `ifFence: lock.fence`, and the store refuses whoever does not hold it any more (docs/LOCKS.md). Keys with the hash tag of its name can
+   * be guarded so: the lock `report` guards the key `report` and all with `{report}` in them.
+   *
+   * Rejects with RingkeepError: DEADLINE_EXCEEDED (`not_applied`) if somebody had it for all of `timeoutMs`, or as `batch`. `signal` ends the
+   * wait, not the lock.
+   *
+   * @example
+   * const lock = await db.lock('report', { ttlMs: 10_000, timeoutMs: 60_000 });
+   * try {
+   *   await db.put('report', 'all is well', { ifFence: lock.fence });
+   * } finally {
+   *   await lock.release();
+   * }
+   */
+  lock(name: Key, options: LeaseOptions = NO_OPTIONS): Promise<Lock> {
+    return takeLock(this.#rows, name, options, this.#context);
+  }
+
+  /**
+   * Takes a lock as `lock` does, but resolves with null if somebody has it.
+   *
+   * @example
+   * const lock = await db.tryLock('clean-up');
+   * await lock?.release();
+   */
+  tryLock(name: Key, options: LeaseOptions = NO_OPTIONS): Promise<Lock | null> {
+    return tryLock(this.#rows, name, options, this.#context);
+  }
+
+  /** What leases and locks are written to: text, acknowledged at quorum, whatever this keyspace has (lock.ts). */
+  get #rows(): Keyspace<string> {
+    return new Keyspace({ ...this.#context, codec: 'string', ack: 'quorum', cache: null });
+  }
+
+  /**
+   * What its operations have in common.
+   *
+   * @internal For `ringkeep/level`, which reads pages of its own.
+   */
+  get context(): KeyspaceContext {
+    return this.#context;
+  }
+
+  /**
+   * Writes bytes under the tag of their codec, as a page read has delivered them.
+   *
+   * @internal For `ringkeep import`.
+   */
+  putEncoded(key: Key, value: Uint8Array, codec: number, options: PutOptions = NO_OPTIONS): Promise<Receipt> {
+    try {
+      if (!Number.isInteger(codec) || codec < 0 || codec > CODEC_TAG_MAX) {
+        throw new RingkeepError('INVALID_ARGUMENT', `codec tags are from 0 to ${CODEC_TAG_MAX}`);
+      }
+      return this.#write(this.#specs.encoded(key, Uint8Array.prototype.slice.call(value), codec, options));
+    } catch (error) {
+      return refused(error);
+    }
+  }
+}

@@ -1,0 +1,128 @@
+/**
+ * Fences: how a write is made to depend on a lock. A lock is two rows of its keyspace that have the hash tag of its name: one that stays
+ * only as long as it is renewed, and one that is written together with it and then left alone, so that its version is the fencing token.
+ * A fenced write is a batch that also checks both rows; so it is the store that decides, where the write stands in the log, whether the
+ * lock is still held. Who takes, renews and releases locks is lock.ts.
+ * INVARIANT: the last two items of a fenced batch are the checks, and callers are told nothing of them but `fenced`.
+ */
+import { RingkeepError } from '../../common/errors.ts';
+import { hashTag } from '../../common/hash.ts';
+import { keyText } from '../../common/text.ts';
+import type { BatchItem, Receipt as WireReceipt } from '../../wire/protocol/index.ts';
+import { type BatchReceipt, batchResults } from './batch.ts';
+import type { Key } from '../features/context.ts';
+import type { OperationSpec } from '../engine/operation.ts';
+import { encodeKey } from './options.ts';
+import type { CounterReceipt, Receipt } from './results.ts';
+
+/** What writes are made to depend on, as `ifFence`. Plain data: it can be handed to other processes. */
+export interface Fence {
+  /** Keyspace of the lock; empty: the default one. */
+  readonly keyspace: string;
+  /** Name of the lock. */
+  readonly lock: Key;
+  /**
+   * The fencing token: greater for each holder of the lock than for all before. Systems outside of the store can refuse whoever comes with
+   * a smaller one than they have seen.
+   */
+  readonly token: number;
+}
+
+/** Keys of the rows of a lock. */
+export interface LockKeys {
+  /** Is there while the lock is held. */
+  readonly lease: Uint8Array;
+  /** Has the fencing token as its version. */
+  readonly fence: Uint8Array;
+}
+
+const CHECKS = 2;
+
+function invalid(text: string): RingkeepError {
+  return new RingkeepError('INVALID_ARGUMENT', text);
+}
+
+/**
+ * Returns the keys of a lock's rows: `@lock:` and `@fence:` before its name, which is put into braces if it has no hash tag, so that it is one.
+ * @throws RingkeepError INVALID_ARGUMENT or KEY_TOO_LARGE
+ */
+export function lockKeys(name: Key): LockKeys {
+  const bytes = encodeKey(name);
+  const isTag = hashTag(bytes).length === bytes.length;
+  if (isTag && bytes.includes(0x7d)) {
+    throw invalid(`the name of the lock ${keyText(bytes)} has a } and no hash tag: write a {tag} into it`);
+  }
+  const tagged = isTag ? Buffer.concat([Buffer.from('{'), bytes, Buffer.from('}')]) : bytes;
+  const row = (prefix: string): Uint8Array => encodeKey(Buffer.concat([Buffer.from(prefix), tagged]));
+  return { lease: row('@lock:'), fence: row('@fence:') };
+}
+
+/**
+ * Returns the checks that make a write of `key` depend on a fence.
+ * @throws RingkeepError INVALID_ARGUMENT, or CROSS_PARTITION if the lock has another hash tag than the key
+ */
+export function fenceChecks(fence: Fence, keyspace: string, key: Uint8Array): BatchItem[] {
+  const token = fence?.token;
+  if (!Number.isSafeInteger(token) || token < 1) throw invalid('ifFence must be the `fence` of a lock');
+  const keys = lockKeys(fence.lock);
+  if (fence.keyspace !== keyspace) {
+    throw invalid(`the lock is in keyspace "${fence.keyspace}" and guards nothing in keyspace "${keyspace}"`);
+  }
+  const tag = keyText(hashTag(keys.lease));
+  if (keyText(hashTag(key)) !== tag) {
+    const text = `the lock guards keys with the hash tag {${tag}}, which ${keyText(key)} has not; write the same {tag} into the key and the name of the lock`;
+    throw new RingkeepError('CROSS_PARTITION', text);
+  }
+  return [
+    {
+      key: keys.lease,
+      condition: { kind: 'CONDITION_EXISTS', version: 0 },
+      operation: 'check',
+      check: {},
+    },
+    {
+      key: keys.fence,
+      condition: { kind: 'CONDITION_VERSION', version: token },
+      operation: 'check',
+      check: {},
+    },
+  ];
+}
+
+/**
+ * Makes the write of one key depend on a fence.
+ * @throws RingkeepError as `fenceChecks`
+ */
+export function fencedWrite(spec: OperationSpec, fence: Fence): OperationSpec {
+  const { key, condition, put, delta, ttlMs } = spec;
+  if (spec.unread)
+    throw invalid('add takes no ifFence, since any part of a counter may take it; increment does');
+  const item: BatchItem =
+    spec.kind === 'increment'
+      ? { key, operation: 'increment', increment: { delta, ttlMs } }
+      : put === null
+        ? { key, condition, operation: 'delete', delete: {} }
+        : { key, condition, operation: 'put', put };
+  const batch = [item, ...fenceChecks(fence, spec.keyspace, key)];
+  return { ...spec, kind: 'batch', condition: null, put: null, delta: 0, ttlMs: 0, batch, isFenced: true };
+}
+
+/**
+ * Returns what the caller of a fenced write is told; `receipt` is what it would be told of the batch that this has become. Null: that is no
+ * answer to this write.
+ */
+export function fencedReceipt(
+  { shape, batch }: OperationSpec,
+  receipt: Receipt,
+  told: WireReceipt,
+): Receipt | CounterReceipt | BatchReceipt | null {
+  if (batch === null || told.items.length !== batch.length) return null;
+  const own = batch.length - CHECKS;
+  const fenced = told.items.slice(own).some(({ conditionFailed }) => conditionFailed);
+  const results = batchResults(batch.slice(0, own), { ...told, items: told.items.slice(0, own) });
+  if (results === null) return null;
+  if (shape === 'batch') return { ...receipt, fenced, results };
+  const { version, value, exact } = results[0]!;
+  const one = { ...receipt, version: receipt.applied ? receipt.version : version, fenced };
+  return shape === 'receipt' ? one : { ...one, value: value ?? Number.NaN, exact: exact ?? 0n };
+}

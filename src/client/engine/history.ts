@@ -1,0 +1,214 @@
+/**
+ * The record of what callers asked and were told, for the linearizability checker. Off unless a recorder is
+ * given; it sees keys and values, so it is for tests and chaos runs. What an event says is common/history.ts.
+ * INVARIANT: `call` is taken before anything is sent and `return` after the answer was received, on the
+ * system's one monotonic clock, so that histories of several processes of one machine can be merged.
+ * INVARIANT: every write that was taken is recorded, at the latest when its client is destroyed; only what was
+ * refused before anything was sent is not.
+ */
+import type { RingkeepError } from '../../common/errors.ts';
+import type { HistoryCondition, HistoryEvent, HistoryOutput } from '../../common/history.ts';
+import { keyText } from '../../common/text.ts';
+import type {
+  AckName,
+  BatchItem,
+  Change,
+  Condition,
+  PutOperation,
+  ReadLevelName,
+  Receipt,
+  Reply,
+} from '../../wire/protocol/index.ts';
+import { decodeValue } from '../calls/codec.ts';
+import type { Operation, OperationSpec } from './operation.ts';
+import type { ScanPage, ScanRow } from '../calls/results.ts';
+
+/**
+ * Returns what a reader will get. Not the caller's value: it may be changed after the call, and a codec may not give back
+ * what it was given (a Map, a field that is undefined).
+ */
+function readable({ codec, value }: Pick<PutOperation, 'codec' | 'value'>): unknown {
+  try {
+    return decodeValue(codec, value);
+  } catch {
+    return value;
+  }
+}
+
+/** Returns a condition as histories have it. */
+export function historyCondition({ kind, version }: Condition): HistoryCondition {
+  if (kind === 'CONDITION_VERSION') return { ifVersion: version };
+  return kind === 'CONDITION_ABSENT' ? { ifAbsent: true } : { ifExists: true };
+}
+
+const LEVELS = {
+  READ_LINEARIZABLE: undefined,
+  READ_QUORUM: 'quorum',
+  READ_SESSION: 'session',
+  READ_STALE: 'stale',
+} as const;
+
+/** Returns the level of a get as histories have it. */
+export function levelOf(name: ReadLevelName): Pick<HistoryEvent, 'level'> {
+  const level = LEVELS[name];
+  return level === undefined ? {} : { level };
+}
+
+const ACKS = { ACK_LEADER: 'leader', ACK_QUORUM: 'quorum', ACK_ALL: 'all', ACK_DEFAULT: undefined } as const;
+
+/** Returns the acknowledgement that a write asks for as histories have it. */
+export function ackOf(name: AckName): Pick<HistoryEvent, 'ack'> {
+  const ack = ACKS[name];
+  return ack === undefined ? {} : { ack };
+}
+
+/** What is recorded of an operation on one key. */
+interface OneKey
+  extends Pick<OperationSpec, 'key' | 'condition' | 'put' | 'delta' | 'ttlMs'>,
+    Partial<Pick<OperationSpec, 'unread'>> {
+  readonly kind: HistoryEvent['op'];
+}
+
+/** Of a write that is known to have had none: another condition of its batch failed, or an earlier call has done it. */
+const NO_EFFECT: HistoryOutput = { result: 'not_applied' };
+
+function itemOutput(
+  { version, durability, conditionFailed, items }: Receipt,
+  kind: BatchItem['operation'],
+  at: number,
+): HistoryOutput {
+  const item = items[at];
+  if (!conditionFailed) {
+    const value = kind === 'increment' && item !== undefined ? { value: Number(item.counter) } : {};
+    return { result: 'ok', version, durability, ...value };
+  }
+  if (item?.conditionFailed !== true) return NO_EFFECT;
+  return { result: 'ok', applied: false, version: item.version, durability };
+}
+
+/** Turns ended operations, and changes that were told, into history events. A page of a scan is a read of each of its rows; what it shows to be absent is not recorded. */
+export class HistoryRecorder {
+  readonly #client: string;
+  readonly #record: (event: HistoryEvent) => void;
+  #watches = 0;
+
+  constructor(clientId: Uint8Array, record: (event: HistoryEvent) => void) {
+    this.#client = Buffer.from(clientId).toString('hex');
+    this.#record = record;
+  }
+
+  /** Returns microseconds of the system's monotonic clock. */
+  clock(): number {
+    return Number(process.hrtime.bigint() / 1_000n);
+  }
+
+  /** Records an operation that ended well; `result` is what its caller gets, `reply` the answer it was made of. */
+  succeeded(operation: Operation, result: unknown, reply: Reply): void {
+    const { shape } = operation.spec;
+    if (shape === 'page') this.#addRows(operation, (result as ScanPage).rows);
+    else if (reply.value) {
+      if (!reply.value.found) return this.#add(operation, { result: 'ok', found: false });
+      const told = shape === 'entry' ? (result as { value: unknown }).value : result;
+      const value = shape === 'stored' ? readable(reply.value) : told;
+      // A salted counter is of no single write.
+      const { version } = reply.value;
+      this.#add(operation, { result: 'ok', found: true, value, ...(version === 0 ? {} : { version }) });
+    } else if (reply.receipt?.repeated) {
+      this.#addAll(operation, NO_EFFECT);
+    } else if (reply.receipt && operation.spec.batch !== null) {
+      this.#addBatch(operation, operation.spec.batch, (kind, at) => itemOutput(reply.receipt!, kind, at));
+    } else if (reply.receipt) {
+      const { version, durability, counter, conditionFailed } = reply.receipt;
+      const value = shape === 'counter' ? { value: Number(counter) } : {};
+      const refused = conditionFailed ? { applied: false } : {};
+      // That of an increment without a result may be one of another partition.
+      const place = operation.spec.unread ? {} : { version };
+      this.#add(operation, { result: 'ok', ...refused, ...place, durability, ...value });
+    }
+  }
+
+  /** Returns the name of a watch that begins. */
+  beginWatch(): string {
+    this.#watches += 1;
+    return `${this.#client}/${this.#watches}`;
+  }
+
+  /** Records a change that is handed to the loop of a watch. */
+  told(watch: string, keyspace: string, { key, deleted, touched, version, ...stored }: Change): void {
+    const value = deleted || touched ? {} : { value: readable(stored) };
+    const output = { result: 'ok', found: !deleted, version, ...value } as const;
+    const now = this.clock();
+    this.#record({ client: watch, keyspace, key: keyText(key), op: 'watch', call: now, return: now, output });
+  }
+
+  /** Records an operation that ended with an error. */
+  failed(operation: Operation, error: RingkeepError): void {
+    // That it is applied is also said where an earlier call with the same idempotency key is what took effect.
+    const isOwn = error.outcome !== 'applied' || operation.spec.idempotencyKey.length === 0;
+    this.#addAll(operation, { result: isOwn ? error.outcome : 'unknown', code: error.code });
+  }
+
+  #addAll(operation: Operation, output: HistoryOutput): void {
+    const { batch } = operation.spec;
+    if (batch === null) this.#add(operation, output);
+    else this.#addBatch(operation, batch, () => output);
+  }
+
+  /** A batch is a write of each of its keys, at once. Its checks are no writes, and are left out. */
+  #addBatch(
+    operation: Operation,
+    batch: readonly BatchItem[],
+    outputOf: (kind: BatchItem['operation'], at: number) => HistoryOutput,
+  ): void {
+    for (const [at, item] of batch.entries()) {
+      const { key, operation: kind, condition = null, put = null, increment } = item;
+      if (kind === 'check') continue;
+      const rest = { delta: increment?.delta ?? 0, ttlMs: increment?.ttlMs ?? 0 };
+      this.#write(operation, { kind, key, condition, put, ...rest }, outputOf(kind, at));
+    }
+  }
+
+  #addRows(operation: Operation, rows: readonly ScanRow[]): void {
+    const { content, view } = operation.spec.scan!;
+    // Of keys alone nothing is known, and a view shows the past.
+    if (content === 'SCAN_KEYS' || view) return;
+    const time = { call: operation.calledAt, return: this.clock() };
+    for (const { keyspace, key, version, ...stored } of rows) {
+      if (version === 0) continue;
+      const output = { result: 'ok', found: true, value: readable(stored), version } as const;
+      this.#record({ client: this.#client, keyspace, key: keyText(key), op: 'get', ...time, output });
+    }
+  }
+
+  #add(operation: Operation, output: HistoryOutput): void {
+    const { kind } = operation.spec;
+    if (kind !== 'scan' && kind !== 'watch' && kind !== 'batch' && kind !== 'salt')
+      this.#write(operation, { ...operation.spec, kind }, output);
+  }
+
+  /** Records what an operation did with one key. */
+  #write(
+    operation: Operation,
+    { kind, key, put, delta, condition, unread, ...rest }: OneKey,
+    output: HistoryOutput,
+  ): void {
+    const { keyspace, ack, level } = operation.spec;
+    const ttlMs = put?.ttlMs ?? rest.ttlMs;
+    const input =
+      put !== null ? { input: readable(put) } : kind === 'increment' ? { input: Number(delta) } : {};
+    this.#record({
+      client: this.#client,
+      keyspace,
+      key: keyText(key),
+      op: kind,
+      ...input,
+      ...(unread ? { spread: true as const } : {}),
+      ...(condition === null ? {} : { condition: historyCondition(condition) }),
+      ...(ttlMs === 0 ? {} : { ttlMs }),
+      ...(kind === 'get' ? levelOf(level) : ackOf(ack)),
+      call: operation.calledAt,
+      return: this.clock(),
+      output,
+    });
+  }
+}

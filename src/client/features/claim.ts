@@ -1,0 +1,93 @@
+/**
+ * How leases and locks are taken: a write that succeeds only while nobody has them, and in between looks at the row of whoever does. What is
+ * written is for the two kinds of claims to say (lock.ts); what follows is lease.ts. Nobody stands in a line: who writes first when it is
+ * free has it.
+ * INVARIANT: a lease is handed out only if its time was not over when its caller gets it.
+ */
+import { RingkeepError } from '../../common/errors.ts';
+import type { Fence } from '../calls/fence.ts';
+import { type HeldRow, ignoreTrouble, Lease } from './lease.ts';
+import type { LeaseClock } from './lease-clock.ts';
+import type { CallOptions } from '../calls/options.ts';
+import type { Patience } from './call-deadline.ts';
+import type { Entry, Receipt } from '../calls/results.ts';
+
+/** Something that one holder can have at a time. */
+export interface Claim<F extends Fence | null> {
+  /** Writes its row if there is none, or in the place of that with version `over`, which is nobody's. */
+  take(over: number, options: CallOptions): Promise<Receipt>;
+  /** Reads its row. */
+  look(options: CallOptions): Promise<Entry | undefined>;
+  /** Whether a row is one that no holder has written, so that it would never go. */
+  isNobodys(entry: Entry): boolean;
+  /** Who has it, in words. */
+  describe(entry: Entry): string;
+  /** The row that `take` has written as `version`. */
+  held(version: number): HeldRow<F>;
+  /** Removes what a `take` has written whose outcome is unknown, as far as that can be told. */
+  disown(): Promise<void>;
+}
+
+/** Pauses between two looks at a row that somebody has, ms: from the first, doubled up to the last. */
+const PAUSE_MS_MIN = 10;
+const PAUSE_MS_MAX = 250;
+
+/** Half of it by chance, so that those who wait do not come together; shorter where the row's time is nearly over. */
+function pauseMs(looks: number, expiresAt: number | null): number {
+  const leftMs = expiresAt === null ? PAUSE_MS_MAX : Math.max(PAUSE_MS_MIN, expiresAt - Date.now());
+  return Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN * 2 ** looks, leftMs) * (0.5 + Math.random() / 2);
+}
+
+/**
+ * Takes a claim for `ttlMs`, renewed from then on. Resolves with null if somebody has it and `waits` is false. Rejects with RingkeepError:
+ * DEADLINE_EXCEEDED when somebody has had it for the whole time.
+ */
+export async function acquire<F extends Fence | null>(
+  claim: Claim<F>,
+  ttlMs: number,
+  clock: LeaseClock,
+  patience: Patience,
+  waits: boolean,
+): Promise<Lease<F> | null> {
+  for (let over: number | null = 0; over !== null; over = await whenFree(claim, patience, waits)) {
+    const takenAt = clock.now();
+    const { applied, version } = await take(claim, over, patience);
+    if (!applied) continue;
+    const row = claim.held(version);
+    if (clock.now() < takenAt + ttlMs) return new Lease(row, ttlMs, version, takenAt, clock);
+    // The answer took so long that its time may be over.
+    await row.remove(version);
+  }
+  return null;
+}
+
+async function take<F extends Fence | null>(
+  claim: Claim<F>,
+  over: number,
+  patience: Patience,
+): Promise<Receipt> {
+  try {
+    return await claim.take(over, patience.left);
+  } catch (error) {
+    // Its caller will not have it, so nobody should wait for the end of its time.
+    if (error instanceof RingkeepError && error.outcome !== 'not_applied')
+      claim.disown().catch(ignoreTrouble);
+    throw error;
+  }
+}
+
+/** Resolves with what `take` may write over: the version of a row that is nobody's, or 0 for none; null: somebody has it. */
+async function whenFree<F extends Fence | null>(
+  claim: Claim<F>,
+  patience: Patience,
+  waits: boolean,
+): Promise<number | null> {
+  for (let looks = 0; ; looks += 1) {
+    const entry = await claim.look(patience.left);
+    if (entry === undefined) return 0;
+    if (claim.isNobodys(entry)) return entry.version;
+    if (!waits) return null;
+    if (await patience.pause(pauseMs(looks, entry.expiresAt))) continue;
+    throw new RingkeepError('DEADLINE_EXCEEDED', claim.describe(entry), 'not_applied');
+  }
+}

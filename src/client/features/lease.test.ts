@@ -1,0 +1,169 @@
+/** Leases as their holders see them, on virtual time over the in-memory wire: renewed, lost in time, given back. */
+import { describe, expect, it, vi } from 'vitest';
+import { clientFor, endOf, errorOf } from '../../../test/support/client-fixtures.ts';
+import {
+  refusal,
+  type Script,
+  ScriptedNetwork,
+  ScriptedServer,
+  StoreModel,
+} from '../../../test/support/client-network.ts';
+import { inTime, pass, useVirtualTime } from '../../../test/support/virtual-time.ts';
+import { LEASE_TTL_MS, LEASE_TTL_MS_MAX } from '../../common/limits.ts';
+import type { ConnectOptions } from '../calls/options.ts';
+
+const TTL_MS = 3_000;
+
+useVirtualTime();
+
+function setUp() {
+  const model = new StoreModel();
+  model.time = () => Date.now();
+  const router = new ScriptedServer('r:1');
+  const answer: Script = (request, session) => session.reply(model.execute(request, session.clientId));
+  router.script = answer;
+  const network = new ScriptedNetwork().add(router);
+  const client = (options?: Partial<ConnectOptions>) =>
+    clientFor(network.transport, 'ringkeep://r:1', options);
+  return { router, answer, client, db: client() };
+}
+
+describe('a lease', () => {
+  it('keeps its value for as long as it is renewed, and removes it when it is given back', async () => {
+    const { db, router } = setUp();
+    const lease = await db.lease('service:1', 'here', { ttlMs: TTL_MS });
+    expect(lease.fence).toBeNull();
+    await pass(4 * TTL_MS);
+    expect(await db.get('service:1')).toBe('here');
+    expect(lease.held).toBe(true);
+    const touches = router.requests.filter(({ operation }) => operation === 'touch');
+    expect(touches.map(({ touch, ack }) => [touch!.ttlMs, ack])).toEqual(
+      Array.from(touches, () => [TTL_MS, 'ACK_QUORUM']),
+    );
+    // Each at a third of the time.
+    expect(touches).toHaveLength(12);
+    expect(await lease.release()).toBe(true);
+    expect(lease.held).toBe(false);
+    expect(lease.signal.aborted).toBe(false);
+    expect(await db.get('service:1')).toBeUndefined();
+    expect(await lease.release()).toBe(false);
+    // The client looks once more whether anything is open.
+    await pass(50);
+    expect(vi.getTimerCount()).toBe(0);
+  });
+
+  it('goes by itself when its process ends, and the next one has waited for that', async () => {
+    const { client, db } = setUp();
+    const former = client();
+    await former.lease('service:1', 'former', { ttlMs: TTL_MS });
+    former.destroy();
+    const waiting = db.lease('service:1', 'next', { ttlMs: TTL_MS });
+    await pass(TTL_MS - 50);
+    expect(await db.get('service:1')).toBe('former');
+    await pass(300);
+    expect(await db.get('service:1')).toBe('next');
+    expect((await waiting).held).toBe(true);
+  });
+
+  it('is lost when its row is gone or written by somebody else, whose row is left alone', async () => {
+    const { db } = setUp();
+    const lease = await db.lease('service:1', 'mine', { ttlMs: TTL_MS });
+    await db.put('service:1', 'theirs');
+    await pass(TTL_MS / 3 + 10);
+    expect(lease.signal.aborted).toBe(true);
+    expect(lease.signal.reason).toMatchObject({ code: 'DEADLINE_EXCEEDED' });
+    expect(await lease.release()).toBe(false);
+    const other = await db.lease('service:2', 'mine', { ttlMs: TTL_MS });
+    await db.put('service:2', 'theirs');
+    // Before the next renewal, which would have told.
+    expect(await other.release()).toBe(false);
+    expect([await db.get('service:1'), await db.get('service:2')]).toEqual(['theirs', 'theirs']);
+  });
+
+  it('is lost when its time has passed since the last renewal that succeeded was sent', async () => {
+    const { db, router, answer } = setUp();
+    const lease = await db.lease('service:1', 'mine', { ttlMs: TTL_MS });
+    // The first renewal takes a while; what counts is when it was sent, after 1,000 ms.
+    router.script = (request, session) => void setTimeout(() => answer(request, session), 400);
+    await pass(1_500);
+    router.script = () => {};
+    await pass(1_000 + TTL_MS - 1_500 - 10);
+    expect(lease.held).toBe(true);
+    await pass(10);
+    expect(lease.signal.aborted).toBe(true);
+    expect(lease.held).toBe(false);
+  });
+
+  it('is not held any more right after a pause, before any timer has run', async () => {
+    const { db } = setUp();
+    const lease = await db.lease('service:1', 'mine', { ttlMs: TTL_MS });
+    expect(lease.held).toBe(true);
+    const now = performance.now() + TTL_MS;
+    vi.spyOn(performance, 'now').mockReturnValue(now);
+    expect(lease.held).toBe(false);
+    expect(lease.signal.aborted).toBe(true);
+    vi.restoreAllMocks();
+  });
+
+  it('outlives renewals that are refused for a while', async () => {
+    const { db, router, answer } = setUp();
+    const lease = await db.lease('service:1', 'mine', { ttlMs: TTL_MS });
+    // Not one that the client sends again by itself.
+    router.script = (request, session) => session.reply(refusal(request, 'DISK_FULL'));
+    await pass(TTL_MS - 500);
+    router.script = answer;
+    await pass(TTL_MS);
+    expect(lease.held).toBe(true);
+    expect(await db.get('service:1')).toBe('mine');
+  });
+
+  it('is lost when its client is closed, and leaves no timer behind', async () => {
+    const { db } = setUp();
+    const lease = await db.lease('service:1', 'mine', { ttlMs: TTL_MS });
+    await db.close();
+    await pass(TTL_MS / 3 + 10);
+    expect(lease.signal.reason).toMatchObject({ code: 'CLOSED' });
+    expect(await endOf(lease.release())).toBe('CLOSED not_applied');
+    await lease[Symbol.asyncDispose]();
+    expect(vi.getTimerCount()).toBe(0);
+  });
+
+  it('waits for a renewal that is under way before it is given back, since that changes the version', async () => {
+    const { db, router, answer } = setUp();
+    const lease = await db.lease('service:1', 'mine', { ttlMs: TTL_MS });
+    router.script = (request, session) => void setTimeout(() => answer(request, session), 200);
+    await pass(TTL_MS / 3 + 10);
+    expect(router.requests.at(-1)!.operation).toBe('touch');
+    expect(await inTime(lease.release())).toBe(true);
+    router.script = answer;
+    expect(await db.get('service:1')).toBeUndefined();
+  });
+
+  it('is refused for what its key holds all the time, and for options that make no sense', async () => {
+    const { db, router } = setUp();
+    await db.put('service:1', 'stays');
+    const waiting = errorOf(db.lease('service:1', 'mine', { timeoutMs: 2_000 }));
+    const { code, outcome, message } = await inTime(waiting);
+    expect([code, outcome]).toEqual(['DEADLINE_EXCEEDED', 'not_applied']);
+    expect(message).toContain('service:1 has a value and stays');
+    const sent = router.requests.length;
+    const errors = await Promise.all([
+      errorOf(db.lease('k', 1, { ttlMs: 999 })),
+      errorOf(db.lease('k', 1, { ttlMs: LEASE_TTL_MS_MAX + 1 })),
+      errorOf(db.lease('k', 1, { ttlMs: 1_000.5 })),
+      errorOf(db.lease('k', 1, { ack: 'all' } as never)),
+      errorOf(db.lease('k', 1, { timeoutMs: 0 })),
+      errorOf(db.lease('k', undefined)),
+      errorOf(db.lease('k', 1, { signal: 1 } as never)),
+    ]);
+    expect(errors.map((error) => error.code)).toEqual(Array.from(errors, () => 'INVALID_ARGUMENT'));
+    expect(router.requests).toHaveLength(sent);
+  });
+
+  it('stays for the default time, at quorum, whatever the default of the client is', async () => {
+    const { router, client } = setUp();
+    await client({ ack: 'leader' }).lease('k', 1);
+    const put = router.requests.findLast(({ operation }) => operation === 'put');
+    expect(put).toMatchObject({ ack: 'ACK_QUORUM', put: { ttlMs: LEASE_TTL_MS } });
+  });
+});

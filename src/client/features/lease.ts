@@ -1,0 +1,154 @@
+/**
+ * What somebody holds as long as it is renewed: a lease or a lock, from the moment on at which it was taken. Here are the renewals, the
+ * moment at which it counts as lost, and its return; how it is taken is claim.ts, what a lock has more than a lease is lock.ts.
+ * INVARIANT: `signal` is aborted at the latest when `ttlMs` have passed on this process's clock since a renewal was sent that succeeded.
+ * INVARIANT: only the row that was taken is renewed or removed, never one that another holder has written since.
+ */
+import { RingkeepError } from '../../common/errors.ts';
+import type { Fence } from '../calls/fence.ts';
+import type { LeaseClock } from './lease-clock.ts';
+import type { Receipt } from '../calls/results.ts';
+
+/** The row in the store that stays only as long as it is renewed. */
+export interface HeldRow<F extends Fence | null> {
+  /** Of a lock. */
+  readonly fence: F;
+  /** Gives the row its time again; not applied if it is gone or has another version. Ends within `timeoutMs`. */
+  renew(version: number, timeoutMs: number): Promise<Receipt>;
+  /** Removes the row, and what belongs to it; not applied if it is gone or another's. */
+  remove(version: number): Promise<Receipt>;
+}
+
+/** A renewal is sent when this part of the time has passed, and has the rest of it to succeed. */
+const RENEWED_AFTER = 1 / 3;
+/** One that was refused is sent again after this part. */
+const AGAIN_AFTER = 1 / 10;
+
+/** Lets an operating error pass; anything else is a bug. */
+export function ignoreTrouble(error: unknown): void {
+  if (!(error instanceof RingkeepError)) throw error;
+}
+
+/**
+ * A lease that this process holds, or with a fence, a lock. `await using` gives it back at the end of the block;
+ * that needs Node.js 24, or a compiler such as TypeScript 5.2.
+ *
+ * @example
+ * const lease = await db.lease('service:web:1', { address: '10.0.0.7:80' });
+ * try {
+ *   lease.signal.addEventListener('abort', () => console.warn('not registered any more', lease.signal.reason));
+ * } finally {
+ *   await lease.release();
+ * }
+ */
+export class Lease<F extends Fence | null = null> {
+  readonly #row: HeldRow<F>;
+  readonly #ttlMs: number;
+  readonly #clock: LeaseClock;
+  readonly #lost = new AbortController();
+  #version = 0;
+  /** Monotonic ms; the row may be gone from then on. */
+  #until = 0;
+  #cancelEnd = (): void => {};
+  #cancelRenewal = (): void => {};
+  #renewing: Promise<void> | null = null;
+  #returned = false;
+  /** The store has said that the row is not there any more. */
+  #gone = false;
+
+  /** @internal `takenAt`: when the write was sent that made the row, monotonic ms. Use `db.lease` or `db.lock`. */
+  constructor(row: HeldRow<F>, ttlMs: number, version: number, takenAt: number, clock: LeaseClock) {
+    this.#clock = clock;
+    this.#row = row;
+    this.#ttlMs = ttlMs;
+    this.#extend(version, takenAt);
+  }
+
+  /** Of a lock: what writes are made to depend on, as `ifFence`. Null for a lease. */
+  get fence(): F {
+    return this.#row.fence;
+  }
+
+  /**
+   * Aborted when the lease is lost, or can no longer be known to be held; `reason` is a RingkeepError that says why. Not by `release`. It is a
+   * hint that comes in time as long as this process runs: only the store knows better, by `ifFence`.
+   */
+  get signal(): AbortSignal {
+    return this.#lost.signal;
+  }
+
+  /** Whether it is held, as far as this process can know now: also right after a pause, before `signal` had a chance. */
+  get held(): boolean {
+    if (this.#clock.now() >= this.#until) this.#loseByTime();
+    return !this.#returned && !this.signal.aborted;
+  }
+
+  /**
+   * Gives it back, and resolves with whether it was still there: false if it had been lost, and then nothing of another holder is touched. Rejects
+   * as `delete` does; its time ends it then. Can be called again.
+   */
+  async release(): Promise<boolean> {
+    this.#returned = true;
+    this.#stop();
+    // It may give the row another version.
+    await this.#renewing;
+    if (this.#gone) return false;
+    const { applied } = await this.#row.remove(this.#version);
+    this.#gone = true;
+    return applied;
+  }
+
+  /** As `release`, for `await using`. Never rejects: what cannot be given back goes when its time is over. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.release().catch(ignoreTrouble);
+  }
+
+  /** The row has this version, and stays for its time from when that was asked for. */
+  #extend(version: number, askedAt: number): void {
+    this.#version = version;
+    this.#until = askedAt + this.#ttlMs;
+    if (this.#returned || this.signal.aborted) return;
+    this.#stop();
+    const now = this.#clock.now();
+    this.#cancelEnd = this.#clock.after(this.#until - now, () => this.#loseByTime());
+    this.#renewAfter(askedAt + this.#ttlMs * RENEWED_AFTER - now);
+  }
+
+  #renewAfter(ms: number): void {
+    this.#cancelRenewal = this.#clock.after(ms, async () => {
+      if (this.held) this.#renewing = this.#renew();
+      await this.#renewing;
+    });
+  }
+
+  async #renew(): Promise<void> {
+    const askedAt = this.#clock.now();
+    try {
+      const { applied, version } = await this.#row.renew(this.#version, Math.max(1, this.#until - askedAt));
+      if (applied) return this.#extend(version, askedAt);
+      this.#gone = true;
+      this.#lose(new RingkeepError('DEADLINE_EXCEEDED', 'its time was over, or somebody has removed it'));
+    } catch (error) {
+      ignoreTrouble(error);
+      const { code, outcome } = error as RingkeepError;
+      if (this.#returned || this.signal.aborted) return;
+      // After an unknown outcome nobody can tell the version of the row, and a closed client will not renew it.
+      if (outcome !== 'not_applied' || code === 'CLOSED') this.#lose(error as RingkeepError);
+      else this.#renewAfter(this.#ttlMs * AGAIN_AFTER);
+    }
+  }
+
+  #loseByTime(): void {
+    this.#lose(new RingkeepError('DEADLINE_EXCEEDED', 'it could not be renewed in time'));
+  }
+
+  #lose(reason: RingkeepError): void {
+    this.#stop();
+    if (!this.#returned) this.#lost.abort(reason);
+  }
+
+  #stop(): void {
+    this.#cancelEnd();
+    this.#cancelRenewal();
+  }
+}

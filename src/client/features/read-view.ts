@@ -1,0 +1,111 @@
+/**
+ * Read views in the SDK: all keys of one hash tag as they were at one moment, however long they are read. The node that has opened the view keeps
+ * it; while it is open here, that node is reminded of it.
+ */
+import { RingkeepError } from '../../common/errors.ts';
+import { hashTag, partitionOf } from '../../common/hash.ts';
+import { READ_VIEW_IDLE_MS } from '../../common/limits.ts';
+import type { Key, KeyspaceContext } from './context.ts';
+import { encodeKey } from '../calls/options.ts';
+import { behind, type Range, rangeOf } from './range.ts';
+import type { ScanPage } from '../calls/results.ts';
+import { entryOf, readPage, type ScannedEntry, type ScanOptions, scanned, scanQuery } from './scan.ts';
+
+const NO_BYTES = new Uint8Array(0);
+
+/**
+ * All keys of a keyspace that have one hash tag, as they were when it was opened. Made by `keyspace.view(key)`. Ends with `close`; also
+ * when its node stops: then reads reject with VIEW_GONE.
+ */
+export class ReadView<T = unknown> {
+  readonly #context: KeyspaceContext;
+  readonly #partition: number;
+  readonly #tag: Uint8Array;
+  readonly #id: string;
+  readonly #reminder: NodeJS.Timeout;
+  readonly #forget = (): void => clearInterval(this.#reminder);
+  /** The entry of the partition's log up to which it shows everything. */
+  readonly index: number;
+
+  /** @internal Use `keyspace.view(key)`. */
+  constructor(
+    context: KeyspaceContext,
+    opened: {
+      readonly partition: number;
+      readonly tag: Uint8Array;
+      readonly id: string;
+      readonly index: number;
+    },
+  ) {
+    this.#context = context;
+    this.#partition = opened.partition;
+    this.#tag = opened.tag;
+    this.#id = opened.id;
+    this.index = opened.index;
+    // What fails here, the next read will tell.
+    const remind = (): void => void this.#read(NOTHING).catch(() => undefined);
+    this.#reminder = setInterval(remind, READ_VIEW_IDLE_MS / 3).unref();
+    context.ending.addEventListener('abort', this.#forget, { once: true });
+  }
+
+  /**
+   * Opens the view of the keys that have the hash tag of `key`.
+   *
+   * @internal Use `keyspace.view(key)`.
+   */
+  static async open<T>(context: KeyspaceContext, key: Key): Promise<ReadView<T>> {
+    const bytes = encodeKey(key);
+    const { engine, requestTimeoutMs } = context;
+    if (engine.cluster.partitions === 0) await engine.ready(performance.now() + requestTimeoutMs);
+    const partition = partitionOf(bytes, engine.cluster.partitions);
+    const query = scanQuery(context, NOTHING, 'SCAN_KEYS', {});
+    const { view, index } = await readPage(context, partition, query, NO_BYTES, 1, 'VIEW_OPEN');
+    return new ReadView<T>(context, { partition, tag: hashTag(bytes), id: view, index });
+  }
+
+  #read(range: Range): Promise<ScanPage> {
+    const query = { ...scanQuery(this.#context, range, 'SCAN_ROWS', {}), view: this.#id };
+    return readPage(this.#context, this.#partition, query, NO_BYTES, 1);
+  }
+
+  /**
+   * Reads a key as it was. Resolves with `undefined` if it was absent.
+   *
+   * Rejects with CROSS_PARTITION for a key with another hash tag, VIEW_GONE, or as `get`.
+   */
+  async getEntry(key: Key): Promise<ScannedEntry<T> | undefined> {
+    const bytes = encodeKey(key);
+    if (Buffer.compare(hashTag(bytes), this.#tag) !== 0)
+      throw new RingkeepError('CROSS_PARTITION', 'the key has another hash tag than the read view');
+    const { rows } = await this.#read({ from: bytes, to: behind(bytes), prefix: bytes });
+    return rows[0] === undefined ? undefined : entryOf<T>(rows[0]);
+  }
+
+  /** Reads the value of a key as it was; otherwise as `getEntry`. */
+  async get(key: Key): Promise<T | undefined> {
+    return (await this.getEntry(key))?.value;
+  }
+
+  /** Scans keys as they were, in their order; only such as lie in the view's partition. Otherwise as `keyspace.scan`. */
+  scan(prefix: Key = '', options: ScanOptions = {}): AsyncGenerator<ScannedEntry<T>, void, undefined> {
+    const range = rangeOf(prefix, options);
+    const query = { ...scanQuery(this.#context, range, 'SCAN_ROWS', options), view: this.#id };
+    return scanned(this.#context, query, entryOf<T>, [this.#partition]);
+  }
+
+  /** Gives the view up. Never rejects: a node that cannot be told forgets it after a minute. */
+  async close(): Promise<void> {
+    this.#forget();
+    this.#context.ending.removeEventListener('abort', this.#forget);
+    const query = { ...scanQuery(this.#context, NOTHING, 'SCAN_KEYS', {}), view: this.#id };
+    await readPage(this.#context, this.#partition, query, NO_BYTES, 1, 'VIEW_CLOSE').catch(() => undefined);
+  }
+
+  /** As `close`, for `await using`. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+}
+
+/** A range without keys. */
+const NOTHING: Range = { from: Uint8Array.of(0), to: Uint8Array.of(0), prefix: NO_BYTES };

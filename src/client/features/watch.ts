@@ -1,0 +1,267 @@
+/**
+ * Watches: every committed change of the keys in a range, once, and of each key in order, for as long as the caller goes on asking. Each partition is
+ * followed by itself (watch-feed.ts), so changes of keys in different partitions come in no particular order.
+ * INVARIANT: of each partition at most one answer is held; a partition whose changes nobody takes is not asked any further.
+ */
+import { setMaxListeners } from 'node:events';
+import { RingkeepError } from '../../common/errors.ts';
+import { decodeValue } from '../calls/codec.ts';
+import type { Key, KeyspaceContext } from './context.ts';
+import { checkNames, checkSignal } from '../calls/options.ts';
+import { isEmpty, partitionsOf, RANGE_NAMES, type Range, type RangeOptions, rangeOf } from './range.ts';
+import { type Fed, type FeedOptions, WatchFeed } from './watch-feed.ts';
+import { fingerprintOf, type Position, positionsOf, tokenOf } from './watch-position.ts';
+
+/** Options of a watch. */
+export interface WatchOptions extends RangeOptions {
+  /** Goes on where the watch was whose `token` this is; default: from now on. */
+  readonly from?: string;
+  /** Tells what is there before what changes, with `initial: true`, and misses nothing between the two. Not with `from`. */
+  readonly snapshot?: boolean;
+  /** Tells keys and versions only. */
+  readonly keysOnly?: boolean;
+  /** Ends the watch. */
+  readonly signal?: AbortSignal;
+}
+
+/** What a key holds since a write. */
+export interface Change<T = unknown> {
+  /**
+   * `delete`: the key is gone, deleted or expired; told also if it was absent. `touch`: `expire` or `persist` has given what it holds another
+   * time to go, and this version; its value is as it was.
+   */
+  readonly type: 'put' | 'delete' | 'touch';
+  /** The key as text. One that is not UTF-8 has replacement characters here: use `keyBytes`. */
+  readonly key: string;
+  /** The key itself. */
+  readonly keyBytes: Uint8Array;
+  /**
+   * The new value; undefined of what is no put, and with `keysOnly`. One that the SDK cannot decode, since it knows no such codec, comes as its
+   * bytes.
+   */
+  readonly value: T | undefined;
+  /** Version of the write, which rises from change to change of a partition; all changes of one batch have the same. */
+  readonly version: number;
+  /** The partition whose log has it. */
+  readonly partition: number;
+  /** When the value goes, in ms since 1970 by the clock of its partition's leader; null: it stays. */
+  readonly expiresAt: number | null;
+  /** It is part of the state that the watch began with, and no news. */
+  readonly initial: boolean;
+}
+
+const WATCH_NAMES: ReadonlySet<string> = new Set([...RANGE_NAMES, 'from', 'snapshot', 'keysOnly', 'signal']);
+/** How long a question may wait for news, ms. */
+const WAIT_MS = 15_000;
+
+type Decode = (codec: number, value: Uint8Array) => unknown;
+
+interface Loaded {
+  readonly feed: WatchFeed;
+  readonly fed: readonly Fed[];
+}
+
+/**
+ * The changes of a range of keys, to be used once by `for await`. Made by `keyspace.watch(prefix, options)`. It outlives failovers, moves of partitions and outages; its
+ * loop ends when it is closed, its `signal` is aborted or the client is closed. Throws TOO_OLD when the log does not reach back to `from` any more: then
+ * begin anew with `snapshot: true`. One that cannot begin within the client's `requestTimeoutMs` throws the cause, as a get does.
+ */
+export class Watch<T = unknown> implements AsyncIterable<Change<T>> {
+  readonly #context: KeyspaceContext;
+  readonly #range: Range;
+  readonly #options: WatchOptions;
+  readonly #ending = new AbortController();
+  readonly #signals: readonly AbortSignal[];
+  readonly #end = (): void => this.#ending.abort();
+  readonly #positions = new Map<number, Position>();
+  #fingerprint = '';
+  readonly #started: Promise<WatchFeed[]>;
+  #iterating = false;
+  /** It could not begin, and not because somebody had ended it. */
+  #hasFailed = false;
+  readonly #decode: Decode;
+
+  /** @internal Use `keyspace.watch(prefix, options)`. */
+  constructor(context: KeyspaceContext, prefix: Key, options: WatchOptions, decode: Decode = decodedOrBytes) {
+    checkNames('watch', options, WATCH_NAMES);
+    if (options.from !== undefined && options.snapshot === true)
+      throw new RingkeepError('INVALID_ARGUMENT', 'from and snapshot exclude each other');
+    if (options.from !== undefined && typeof options.from !== 'string')
+      throw new RingkeepError('INVALID_ARGUMENT', 'from must be the token of a watch');
+    this.#context = context;
+    this.#options = options;
+    this.#decode = decode;
+    this.#range = rangeOf(prefix, options);
+    // Every partition's question listens.
+    setMaxListeners(0, this.#ending.signal);
+    const signal = checkSignal(options.signal);
+    this.#signals = signal === null ? [context.ending] : [context.ending, signal];
+    for (const one of this.#signals) {
+      if (one.aborted) this.#end();
+      one.addEventListener('abort', this.#end, { once: true });
+    }
+    const isClientClosed = context.ending.aborted;
+    this.#started = this.#start();
+    // Told by the loop, or by `ready`.
+    this.#started.catch(() => {
+      this.#hasFailed = isClientClosed || !this.#ending.signal.aborted;
+      this.close();
+    });
+  }
+
+  async #start(): Promise<WatchFeed[]> {
+    const { engine, requestTimeoutMs, name } = this.#context;
+    if (engine.cluster.partitions === 0) await engine.ready(performance.now() + requestTimeoutMs);
+    const { clusterId, partitions } = engine.cluster;
+    const fingerprint = fingerprintOf(clusterId, name, this.#range);
+    const { from, snapshot = false, keysOnly = false } = this.#options;
+    const context = this.#context;
+    const options: FeedOptions = {
+      context,
+      range: this.#range,
+      keysOnly,
+      waitMs: WAIT_MS,
+      signal: this.#ending.signal,
+    };
+    const known = from === undefined ? null : positionsOf(from, fingerprint);
+    const own = isEmpty(this.#range) ? [] : partitionsOf(this.#range, partitions);
+    if (known !== null && !own.every((partition) => known.has(partition)))
+      throw new RingkeepError('INVALID_ARGUMENT', 'the token does not speak of all partitions');
+    const feeds = await Promise.all(
+      own.map(async (partition) => {
+        const given = snapshot ? { index: 0, skip: 0, cursor: new Uint8Array(0) } : known?.get(partition);
+        const position = given ?? (await WatchFeed.now(partition, options));
+        this.#positions.set(partition, position);
+        return new WatchFeed(partition, options, position);
+      }),
+    );
+    if ((snapshot || known !== null) && own.length > 0) {
+      // One answer is enough: a partition that is away is waited for, and holds up no other.
+      const asked = [...this.#positions].map(([partition, at]) => WatchFeed.probe(partition, options, at));
+      await Promise.any(asked).catch(({ errors }: AggregateError) => Promise.reject(errors[0]));
+    }
+    // Only now a token speaks of all of them.
+    this.#fingerprint = fingerprint;
+    return feeds;
+  }
+
+  /**
+   * Resolves once it is settled where the watch begins: whatever is acknowledged later is told. Not needed before the loop. Rejects with what the
+   * loop would throw.
+   */
+  async ready(): Promise<void> {
+    await this.#started;
+  }
+
+  /**
+   * How far the loop has come, the change included that it was given last: `watch(prefix, { from: token })` goes on behind that, in any process. Text of
+   * some 10 characters for each partition. Empty before `ready`.
+   */
+  get token(): string {
+    return this.#fingerprint === '' ? '' : tokenOf(this.#fingerprint, this.#positions);
+  }
+
+  /** Ends the watch, and its loop. */
+  close(): void {
+    this.#end();
+    for (const signal of this.#signals) signal.removeEventListener('abort', this.#end);
+  }
+
+  /** Yields the changes, to one loop. */
+  async *[Symbol.asyncIterator](): AsyncGenerator<Change<T>, void, undefined> {
+    if (this.#iterating)
+      throw new RingkeepError('INVALID_ARGUMENT', 'a watch has one loop; make another watch');
+    this.#iterating = true;
+    try {
+      yield* this.#changes(await this.#started);
+    } catch (error) {
+      if (this.#hasFailed || !this.#ending.signal.aborted) throw error;
+    } finally {
+      this.close();
+    }
+  }
+
+  async *#changes(feeds: readonly WatchFeed[]): AsyncGenerator<Change<T>, void, undefined> {
+    const { signal } = this.#ending;
+    const { keysOnly = false } = this.#options;
+    const recorder = keysOnly ? null : this.#context.engine.recorder;
+    const recorded = recorder?.beginWatch() ?? '';
+    const load = async (feed: WatchFeed): Promise<Loaded> => ({ feed, fed: await feed.next() });
+    const inbox = new Inbox<Loaded>();
+    for (const feed of feeds) inbox.await(load(feed));
+    while (!signal.aborted && feeds.length > 0) {
+      const { feed, fed } = await inbox.next();
+      for (const { change, initial, position } of fed) {
+        const news = told<T>(change, feed.partition, initial, keysOnly ? null : this.#decode);
+        this.#positions.set(feed.partition, position);
+        // The state was recorded as what a scan has read.
+        if (!initial) recorder?.told(recorded, this.#context.name, change);
+        yield news;
+        if (signal.aborted) return;
+      }
+      // Also without news: a token must not grow old while nothing happens.
+      this.#positions.set(feed.partition, feed.position);
+      inbox.await(load(feed));
+    }
+  }
+}
+
+/** Hands out what promises come to, in the order in which they do. */
+class Inbox<T> {
+  readonly #come: (() => T)[] = [];
+  #waiting: (() => void) | null = null;
+
+  await(promise: Promise<T>): void {
+    const take = (give: () => T): void => {
+      this.#come.push(give);
+      this.#waiting?.();
+      this.#waiting = null;
+    };
+    promise.then(
+      (value) => take(() => value),
+      (error: unknown) =>
+        take(() => {
+          throw error;
+        }),
+    );
+  }
+
+  async next(): Promise<T> {
+    if (this.#come.length === 0) {
+      await new Promise<void>((resolve) => {
+        this.#waiting = resolve;
+      });
+    }
+    return this.#come.shift()!();
+  }
+}
+
+function told<T>(
+  change: Fed['change'],
+  partition: number,
+  initial: boolean,
+  decode: Decode | null,
+): Change<T> {
+  const { key, deleted, touched, value, codec, version, expiresAt } = change;
+  const type = deleted ? 'delete' : touched ? 'touch' : 'put';
+  return {
+    type,
+    key: Buffer.from(key.buffer, key.byteOffset, key.length).toString('utf8'),
+    keyBytes: key,
+    value: type === 'put' ? (decode?.(codec, value) as T) : undefined,
+    version,
+    partition,
+    expiresAt: expiresAt || null,
+    initial,
+  };
+}
+
+/** A watch must not end for good at a value that nobody here understands. */
+function decodedOrBytes(codec: number, value: Uint8Array): unknown {
+  try {
+    return decodeValue(codec, value);
+  } catch (error) {
+    if (!(error instanceof RingkeepError)) throw error;
+    return value;
+  }
+}
