@@ -28,7 +28,10 @@ const DIRECTIONS = {
   },
 
   'src/client': {
-    engine: [],
+    calls: [],
+    engine: ['calls'],
+    features: ['engine', 'calls'],
+    api: ['features', 'engine', 'calls'],
   },
 
   'src/router': {

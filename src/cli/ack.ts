@@ -3,8 +3,8 @@
  * That is part of the cluster's configuration and holds for every client; a router stores it, and leaders look it up.
  */
 import { Argument, type Command } from 'commander';
+import { ackName } from '../client/calls/index.ts';
 import type { Ack } from '../client/index.ts';
-import { ackName } from '../client/calls/options.ts';
 import { ACK_DEFAULTS, type AckDefaults, type AckLevel } from '../common/topology.ts';
 import { grpcConnector } from '../wire/dial/index.ts';
 import { makeHello } from '../wire/protocol/index.ts';

@@ -5,7 +5,7 @@
 import { readFile } from 'node:fs/promises';
 import { buffer } from 'node:stream/consumers';
 import type { Command } from 'commander';
-import { JsonText } from '../client/calls/codec.ts';
+import { JsonText } from '../client/calls/index.ts';
 import type { Ack, BatchOperation, BatchReceipt } from '../client/index.ts';
 import { RingkeepError } from '../common/errors.ts';
 import { savedText } from '../common/saved-text.ts';

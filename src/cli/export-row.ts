@@ -7,7 +7,7 @@
  * write a value in several ways. The last row has `rows`, the number of all: a line of its own would break scripts that read rows.
  * INVARIANT: every stored row can be written, also one that its codec cannot decode, and is read back as the same bytes.
  */
-import { CODEC_TAGS, decodeValue, encodeValue } from '../client/calls/codec.ts';
+import { CODEC_TAGS, decodeValue, encodeValue } from '../client/calls/index.ts';
 import type { ScanRow } from '../client/index.ts';
 import { crc32c } from '../common/crc32c.ts';
 import { RingkeepError } from '../common/errors.ts';

@@ -5,6 +5,7 @@
  */
 
 import { type Command, InvalidArgumentError, Option } from 'commander';
+import { getStored } from '../client/features/index.ts';
 import type {
   Ack,
   ConditionalOptions,
@@ -15,7 +16,6 @@ import type {
   Receipt,
   RingkeepClient,
 } from '../client/index.ts';
-import { getStored } from '../client/features/stored.ts';
 import { TTL_MS_MAX, VALUE_BYTES_CEILING } from '../common/limits.ts';
 import { markedEncoding } from '../common/saved-text.ts';
 import { isInt64, toJson } from '../common/text.ts';

@@ -4,8 +4,8 @@
  */
 
 import { type Command, Option } from 'commander';
+import { type Stored, scanStored, watchStored } from '../client/features/index.ts';
 import type { RangeOptions, ScannedEntry, ScannedKey, Watch } from '../client/index.ts';
-import { type Stored, scanStored, watchStored } from '../client/features/stored.ts';
 import { keyJson } from '../common/text.ts';
 import { type ClusterOptions, count, withClient, withCluster, withKeyspace } from './common-options.ts';
 import { operationsOn } from './key-commands.ts';

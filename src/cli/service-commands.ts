@@ -4,8 +4,8 @@
  * service.ts.
  */
 import { type Command, InvalidArgumentError, Option } from 'commander';
+import { ACKS } from '../client/calls/index.ts';
 import type { Ack } from '../client/index.ts';
-import { ACKS } from '../client/calls/options.ts';
 import { RingkeepError } from '../common/errors.ts';
 import {
   PARTITIONS_MAX,

@@ -3,8 +3,8 @@
  * INVARIANT: no value is shown as another one: numbers of JSON keep their letters, what JSON has no word for is named, as in
  * `{"$number":"NaN"}`, and what its codec cannot read is shown as its bytes.
  */
-import { CODEC_TAGS, decodeValue } from '../client/calls/codec.ts';
-import type { Stored } from '../client/features/stored.ts';
+import { CODEC_TAGS, decodeValue } from '../client/calls/index.ts';
+import type { Stored } from '../client/features/index.ts';
 import { RingkeepError } from '../common/errors.ts';
 import { textOf, toJson } from '../common/text.ts';
 import { replaceNumbers } from './json-source.ts';

@@ -3,7 +3,7 @@
  * common/text.ts.
  */
 import { InvalidArgumentError } from 'commander';
-import { CODEC_TAGS, type CodecName, encodeValue, isCodecName } from '../client/calls/codec.ts';
+import { CODEC_TAGS, type CodecName, encodeValue, isCodecName } from '../client/calls/index.ts';
 import { RingkeepError } from '../common/errors.ts';
 import { markedEncoding, savedText } from '../common/saved-text.ts';
 import { textOf } from '../common/text.ts';

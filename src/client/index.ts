@@ -4,12 +4,11 @@
  *
  * @module ringkeep
  */
-// Exports only; the client is client.ts, and how an operation runs is engine.ts. The reference keeps Node's types in the published
+// Exports only; the client is api/, and how an operation runs is engine/. The reference keeps Node's types in the published
 // declarations: they use EventEmitter and AsyncDisposable, which a project that names no types does not know.
 /// <reference types="node" preserve="true" />
 import { grpcConnector } from '../wire/dial/index.ts';
-import { createClient, type RingkeepClient } from './api/client.ts';
-import type { ConnectOptions } from './calls/options.ts';
+import { type ConnectOptions, createClient, type RingkeepClient } from './api/index.ts';
 
 /**
  * Creates a client of a cluster. Connects when it is first used, so a wrong address shows as UNAVAILABLE of
@@ -46,49 +45,73 @@ export type {
   KeyCopyFigures,
   SaltedKeyFigures,
 } from '../wire/protocol/index.ts';
+export {
+  type ClientAdmin,
+  type ConnectOptions,
+  type HotOptions,
+  Keyspace,
+  type KeyspaceOptions,
+  RingkeepClient,
+  type SaltCounterOptions,
+  type SaltedKey,
+  type SaltOptions,
+  type UnsaltOptions,
+} from './api/index.ts';
+export {
+  type Ack,
+  type AddOptions,
+  type BatchConditions,
+  type BatchItemResult,
+  type BatchOperation,
+  type BatchReceipt,
+  type CallOptions,
+  CODEC_TAGS,
+  type CodecName,
+  type ConditionalOptions,
+  type CounterReceipt,
+  decodeValue,
+  type Entry,
+  encodeValue,
+  type Fence,
+  type FencedOptions,
+  type IdempotentOptions,
+  type IncrementOptions,
+  type Key,
+  type LeaseOptions,
+  type LivingOptions,
+  type PutOptions,
+  type ReadLevel,
+  type ReadOptions,
+  type Receipt,
+  type ScanPage,
+  type ScanRow,
+  Session,
+  type TouchOptions,
+  type WriteOptions,
+} from './calls/index.ts';
 export type {
-  ClientAdmin,
-  HotOptions,
-  SaltCounterOptions,
-  SaltedKey,
-  SaltOptions,
-  UnsaltOptions,
-} from './api/admin.ts';
-export type { BatchConditions, BatchItemResult, BatchOperation, BatchReceipt } from './calls/batch.ts';
-export { RingkeepClient } from './api/client.ts';
-export { CODEC_TAGS, type CodecName, decodeValue, encodeValue } from './calls/codec.ts';
-export type { ClientEvents, ClientLogger } from './engine/events.ts';
-export type { Fence } from './calls/fence.ts';
-export { Keyspace } from './api/keyspace.ts';
-export type { Key, PutResult } from './features/context.ts';
-export type { Lease } from './features/lease.ts';
-export type { Lock } from './features/lock.ts';
-export type { CacheFigures, CacheOptions } from './features/near-cache.ts';
-export type {
-  Ack,
-  AddOptions,
-  CallOptions,
-  ConditionalOptions,
-  ConnectOptions,
-  FencedOptions,
-  IdempotentOptions,
-  IncrementOptions,
-  KeyspaceOptions,
-  LeaseOptions,
-  LivingOptions,
-  PutOptions,
-  ReadLevel,
-  ReadOptions,
-  TouchOptions,
-  WriteOptions,
-} from './calls/options.ts';
-export type { PageOptions } from './pages.ts';
-export type { RangeOptions } from './features/range.ts';
-export { ReadView } from './features/read-view.ts';
-export type { CounterReceipt, Entry, Receipt, ScanPage, ScanRow } from './calls/results.ts';
-export type { RetryOptions } from './engine/retry-policy.ts';
-export type { CountOptions, ScannedEntry, ScannedKey, ScanOptions } from './features/scan.ts';
-export { Session } from './calls/session.ts';
-export type { AttemptTrace, OperationTrace, RetryTrace } from './engine/tracing.ts';
-export type { UpdateResult } from './features/update.ts';
-export { type Change, Watch, type WatchOptions } from './features/watch.ts';
+  AttemptTrace,
+  ClientEvents,
+  ClientLogger,
+  OperationTrace,
+  RetryOptions,
+  RetryTrace,
+} from './engine/index.ts';
+export {
+  type CacheFigures,
+  type CacheOptions,
+  type Change,
+  type CountOptions,
+  type Lease,
+  type Lock,
+  type PageOptions,
+  type PutResult,
+  type RangeOptions,
+  ReadView,
+  type ScannedEntry,
+  type ScannedKey,
+  type ScanOptions,
+  type UpdateResult,
+  Watch,
+  type WatchOptions,
+} from './features/index.ts';

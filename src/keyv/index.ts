@@ -6,10 +6,10 @@
  * INVARIANT: a call that fails tells it once: by an event, or with `throwOnErrors` by its rejection.
  */
 import { EventEmitter } from 'node:events';
+import { type Ack, checkAck, checkNames } from '../client/calls/index.ts';
+import { retryClass } from '../client/engine/index.ts';
+import { mapBounded } from '../client/features/index.ts';
 import { connect, type Keyspace, type PutOptions, type RingkeepClient } from '../client/index.ts';
-import { inTurn } from '../client/features/concurrency.ts';
-import { type Ack, checkAck, checkNames } from '../client/calls/options.ts';
-import { retryClass } from '../client/engine/retry-policy.ts';
 import { RingkeepError } from '../common/errors.ts';
 import { TTL_MS_MAX } from '../common/limits.ts';
 import { Entries } from './entries.ts';
@@ -234,17 +234,17 @@ export class KeyvRingkeep extends EventEmitter {
     act: (item: Item) => Promise<Result>,
     otherwise: Result,
   ): Promise<Result[]> {
-    const results = new Array<Result>(items.length).fill(otherwise);
     const failures: unknown[] = [];
     let isAway = false;
-    await inTurn(items.length, async (at) => {
+    const results = await mapBounded(items, async (item) => {
       // Each of the others would wait for its whole time as well.
-      if (isAway) return;
+      if (isAway) return otherwise;
       try {
-        results[at] = await act(items[at]!);
+        return await act(item);
       } catch (error) {
         failures.push(error);
         isAway ||= error instanceof RingkeepError && retryClass(error.code) !== 'never';
+        return otherwise;
       }
     });
     if (failures.length > 0) this.#failed(failures[0]);

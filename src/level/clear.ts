@@ -3,12 +3,9 @@
  * not. It needs no read view: what was written since the first page has a later version, and is passed over; so it goes on when nodes stop.
  * What another process writes between the page that has a key and its deletion goes with it, as if it had been written before.
  */
-
-import type { Keyspace } from '../client/api/keyspace.ts';
-import { inTurn } from '../client/features/concurrency.ts';
-import { partitionsOf } from '../client/features/range.ts';
-import type { ScanPage, ScanRow } from '../client/calls/results.ts';
-import { type PageQuery, readPage, scanRows } from '../client/features/scan.ts';
+import type { Keyspace } from '../client/api/index.ts';
+import type { ScanPage, ScanRow } from '../client/calls/index.ts';
+import { mapBounded, type PageQuery, partitionsOf, readPage, scanRows } from '../client/features/index.ts';
 import { NO_BYTES } from '../common/bytes.ts';
 import { BATCH_OPERATIONS_MAX } from '../common/limits.ts';
 import type { Moment } from './rows.ts';
@@ -26,7 +23,7 @@ async function removeAtOnce(keyspace: Store, rows: readonly ScanRow[]): Promise<
 /** Clears a range whose keys have one hash tag. */
 export async function clearNow(keyspace: Store, query: PageQuery, gate: WriteGate): Promise<void> {
   const { context } = keyspace;
-  const [partition] = partitionsOf(query.range, context.engine.cluster.partitions);
+  const [partition] = partitionsOf(query.range, context.cluster.partitions);
   const reads = gate.passage();
   let { limit } = query;
   let cursor: Uint8Array = NO_BYTES;
@@ -63,7 +60,7 @@ export async function clearSeen(
 export async function clearSpread(keyspace: Store, query: PageQuery): Promise<void> {
   let keys: Uint8Array[] = [];
   const remove = async (): Promise<void> => {
-    await inTurn(keys.length, async (at) => void (await keyspace.delete(keys[at]!)));
+    await mapBounded(keys, (key) => keyspace.delete(key));
     keys = [];
   };
   for await (const { key } of scanRows(keyspace.context, query))

@@ -4,9 +4,8 @@
  * INVARIANT: a failure is told by every read from there on, until `seek()`, and never looks like the end.
  */
 import { AbstractIterator, type AbstractIteratorOptions } from 'abstract-level';
-import type { Range } from '../client/features/range.ts';
-import type { ScanRow } from '../client/calls/results.ts';
-import type { PageQuery } from '../client/features/scan.ts';
+import type { ScanRow } from '../client/calls/index.ts';
+import type { PageQuery, Range } from '../client/features/index.ts';
 import { asBuffer } from '../common/bytes.ts';
 import { levelError } from './errors.ts';
 import { keyOf, type Layout, soughtRange } from './layout.ts';

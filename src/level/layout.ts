@@ -4,10 +4,9 @@
  * that they have themselves; only those without any byte but 0, the empty one among them, have a further 0, since Ringkeep has no empty keys.
  * INVARIANT: stored keys have the order of the keys, and different keys are stored under different ones.
  */
-
-import { behind, type Range, rangeOf } from '../client/features/range.ts';
+import { invalid } from '../client/calls/index.ts';
+import { behind, isWithin, type Range, rangeOf } from '../client/features/index.ts';
 import { RingkeepError } from '../common/errors.ts';
-import { hashTag } from '../common/hash.ts';
 import { KEY_BYTES_MAX } from '../common/limits.ts';
 
 /** Bytes of a database's name, so that its keyspace has a name as well. */
@@ -40,10 +39,7 @@ export function layoutOf(name: unknown, isSpread: boolean): Layout {
     !/^[^{}\p{Surrogate}]+$/u.test(name) ||
     Buffer.byteLength(name) > NAME_BYTES_MAX
   )
-    throw new RingkeepError(
-      'INVALID_ARGUMENT',
-      `a level database needs a name of 1 to ${NAME_BYTES_MAX} bytes without braces`,
-    );
+    throw invalid(`a level database needs a name of 1 to ${NAME_BYTES_MAX} bytes without braces`);
   if (isSpread) return { isSpread, keyspace: `level-spread:${name}`, prefix: Buffer.alloc(0) };
   return { isSpread, keyspace: `level:${name}`, prefix: Buffer.from(`{${name}}`) };
 }
@@ -93,11 +89,6 @@ export function storedRange(layout: Layout, { gt, gte, lt, lte }: Bounds): Range
   return { from, to, prefix };
 }
 
-/** Whether all keys of a range have one hash tag. */
-export function hasOneTag({ prefix }: Range): boolean {
-  return hashTag(prefix).length < prefix.length;
-}
-
 /** Returns a range without keys, in the same partitions. */
 export function nothingOf(range: Range): Range {
   // Not from the beginning: an end there would be none.
@@ -106,9 +97,7 @@ export function nothingOf(range: Range): Range {
 
 /** Returns the part of a range that begins at a key, or ends there with `reverse`: nothing if the key is outside of it, as abstract-level has it. */
 export function soughtRange(layout: Layout, range: Range, target: Buffer, reverse: boolean): Range {
-  const { from, to } = range;
   const key = bound(stored(layout, target));
-  const isWithin = Buffer.compare(key, from) >= 0 && (to.length === 0 || Buffer.compare(key, to) < 0);
-  if (!isWithin) return nothingOf(range);
+  if (!isWithin(range, key)) return nothingOf(range);
   return reverse ? { ...range, to: bound(behind(key)) } : { ...range, from: key };
 }

@@ -10,29 +10,17 @@ import {
   AbstractLevel,
   type AbstractSnapshot,
 } from 'abstract-level';
-import { RingkeepClient } from '../client/api/client.ts';
+import { type Keyspace, RingkeepClient } from '../client/api/index.ts';
+import { checkSignal, invalid, type ScanRow } from '../client/calls/index.ts';
+import { hasOneTag, isEmpty, mapBounded, type PageQuery } from '../client/features/index.ts';
 import { connect } from '../client/index.ts';
-import type { Keyspace } from '../client/api/keyspace.ts';
-import { inTurn } from '../client/features/concurrency.ts';
-import { checkSignal } from '../client/calls/options.ts';
-import { isEmpty } from '../client/features/range.ts';
-import type { ScanRow } from '../client/calls/results.ts';
-import type { PageQuery } from '../client/features/scan.ts';
 import { asBuffer, toLatin1 } from '../common/bytes.ts';
 import { assert, RingkeepError } from '../common/errors.ts';
 import { SCAN_BYTES_MAX } from '../common/limits.ts';
 import { clearNow, clearSeen, clearSpread } from './clear.ts';
 import { LevelError, levelError } from './errors.ts';
 import { type IteratorPlan, RingkeepIterator } from './iterator.ts';
-import {
-  type Bounds,
-  hasOneTag,
-  type Layout,
-  layoutOf,
-  nothingOf,
-  storedKey,
-  storedRange,
-} from './layout.ts';
+import { type Bounds, type Layout, layoutOf, nothingOf, storedKey, storedRange } from './layout.ts';
 import { checkCodec, Moment, presentRows, readRow } from './rows.ts';
 import { RingkeepSnapshot } from './snapshot.ts';
 import { WriteGate } from './write-gate.ts';
@@ -81,15 +69,6 @@ function copyOf(write: Write): Write {
   return write.type === 'put' ? { ...write, key, value: Buffer.from(write.value) } : { ...write, key };
 }
 
-/** Runs a job for each of many, a bounded number at once, and resolves with what they resolve with. */
-async function eachOf<I, R>(items: readonly I[], job: (item: I) => Promise<R>): Promise<R[]> {
-  const results = new Array<R>(items.length);
-  await inTurn(items.length, async (at) => {
-    results[at] = await job(items[at]!);
-  });
-  return results;
-}
-
 /** Says what a batch over several partitions can become, where it was refused for them. */
 function refusedSpread(error: unknown): never {
   if (!(error instanceof RingkeepError) || error.code !== 'CROSS_PARTITION') throw error;
@@ -132,9 +111,8 @@ export class RingkeepLevel<K = string, V = string> extends AbstractLevel<Buffer,
   constructor(target: RingkeepClient | string, options: RingkeepLevelOptions<K, V>) {
     const { name, spread = false, ...rest } = options ?? {};
     if (!(target instanceof RingkeepClient) && typeof target !== 'string')
-      throw new RingkeepError('INVALID_ARGUMENT', 'a level database takes a client or the URL of a cluster');
-    if (typeof spread !== 'boolean')
-      throw new RingkeepError('INVALID_ARGUMENT', 'spread must be true or false');
+      throw invalid('a level database takes a client or the URL of a cluster');
+    if (typeof spread !== 'boolean') throw invalid('spread must be true or false');
     const layout = layoutOf(name, spread);
     super(
       {
@@ -212,7 +190,7 @@ export class RingkeepLevel<K = string, V = string> extends AbstractLevel<Buffer,
 
   /** @internal */
   async _getMany(keys: Buffer[], { snapshot }: ReadOptions): Promise<(Buffer | undefined)[]> {
-    if (this.#layout.isSpread) return this.#run(eachOf(keys, (key) => this.#getPresent(key)));
+    if (this.#layout.isSpread) return this.#run(mapBounded(keys, (key) => this.#getPresent(key)));
     const rows = await this.#run(this.#rowsOf(keys, true, snapshot));
     return rows.map((row) => row && asBuffer(row.value));
   }
@@ -240,7 +218,7 @@ export class RingkeepLevel<K = string, V = string> extends AbstractLevel<Buffer,
   #momentOf(snapshot: ReadOptions['snapshot']): Promise<Moment> | null {
     if (!snapshot) return null;
     if (snapshot instanceof RingkeepSnapshot && snapshot.database === this) return snapshot.moment;
-    throw new RingkeepError('INVALID_ARGUMENT', 'the snapshot is one of another database');
+    throw invalid('the snapshot is one of another database');
   }
 
   /** Reads the rows of keys as a snapshot shows them, or else as they are now: at one moment where the database has one hash tag. */
@@ -253,13 +231,13 @@ export class RingkeepLevel<K = string, V = string> extends AbstractLevel<Buffer,
     const query = this.#query({}, values);
     const stored = keys.map((key) => storedKey(this.#layout, key));
     const shown = this.#momentOf(snapshot);
-    if (shown !== null) return eachOf(stored, async (key) => (await shown).row(key, query));
+    if (shown !== null) return mapBounded(stored, async (key) => (await shown).row(key, query));
     // Before anything is waited for, so that writes called from here on wait for it.
     if (this.#layout.isSpread || stored.length === 1)
-      return eachOf(stored, (key) => this.#gate.hold(readRow(context, key, query), key));
+      return mapBounded(stored, (key) => this.#gate.hold(readRow(context, key, query), key));
     const moment = await this.#gate.hold(Moment.ofKeys(context, stored, query));
     try {
-      return await eachOf(stored, (key) => moment.row(key, query));
+      return await mapBounded(stored, (key) => moment.row(key, query));
     } finally {
       moment.close();
     }

@@ -3,14 +3,21 @@
  * itself, and a read view keeps it where that page is not all that may be read. Spread over partitions, rows are shown as they are when they are reached.
  */
 
-import { CODEC_TAGS } from '../client/calls/codec.ts';
-import type { KeyspaceContext } from '../client/features/context.ts';
-import { behind, partitionsOf } from '../client/features/range.ts';
-import { ReadView } from '../client/features/read-view.ts';
-import type { ScanPage, ScanRow } from '../client/calls/results.ts';
-import { type PageQuery, readPage, scanRows } from '../client/features/scan.ts';
+import { CODEC_TAGS, invalid, type ScanPage, type ScanRow } from '../client/calls/index.ts';
+import {
+  behind,
+  isWithin,
+  type KeyspaceContext,
+  type PageQuery,
+  partitionPages,
+  partitionsOf,
+  ReadView,
+  rangeOfKey,
+  readPage,
+  scanRows,
+} from '../client/features/index.ts';
 import { NO_BYTES, toLatin1 } from '../common/bytes.ts';
-import { assert, RingkeepError } from '../common/errors.ts';
+import { assert } from '../common/errors.ts';
 import { hashTag, partitionOf } from '../common/hash.ts';
 
 /** Rows that an iterator reads. */
@@ -34,27 +41,7 @@ function checked(rows: readonly ScanRow[]): readonly ScanRow[] {
 export function checkCodec(isBytes: boolean): void {
   if (isBytes) return;
   const text = 'a value in the keyspace of this database was not written by a level database';
-  throw new RingkeepError('INVALID_ARGUMENT', text);
-}
-
-/** Yields what is left of a query in one partition, behind `cursor`. The next page is asked for when the last one is told. */
-async function* pagesOf(
-  context: KeyspaceContext,
-  partition: number,
-  query: PageQuery,
-  cursor: Uint8Array = NO_BYTES,
-): AsyncGenerator<readonly ScanRow[], void, undefined> {
-  let left = query.limit;
-  let next: Promise<ScanPage> | null = readPage(context, partition, query, cursor, left);
-  while (next !== null) {
-    const page: ScanPage = await next;
-    left -= page.rows.length;
-    next =
-      page.cursor.length === 0 || left <= 0 ? null : readPage(context, partition, query, page.cursor, left);
-    // Looked at when it is needed; until then its failure is nobody's.
-    next?.catch(() => undefined);
-    if (page.rows.length > 0) yield checked(page.rows);
-  }
+  throw invalid(text);
 }
 
 /** Reads the row of a stored key; `view`: as that read view shows it. */
@@ -64,8 +51,8 @@ export async function readRow(
   query: PageQuery,
   view = '',
 ): Promise<ScanRow | undefined> {
-  const range = { from: key, to: behind(key), prefix: key };
-  const partition = partitionOf(key, context.engine.cluster.partitions);
+  const range = rangeOfKey(key);
+  const partition = partitionOf(key, context.cluster.partitions);
   const { rows } = await readPage(context, partition, { ...query, range, view }, NO_BYTES, 1);
   return checked(rows)[0];
 }
@@ -81,7 +68,7 @@ export class Moment implements RowSource {
   readonly #view: ReadView | null;
   #byKey: Map<string, ScanRow> | null = null;
 
-  private constructor(
+  constructor(
     context: KeyspaceContext,
     partition: number,
     query: PageQuery,
@@ -98,7 +85,7 @@ export class Moment implements RowSource {
   /** Takes the present moment, which it is sure of when it resolves. */
   static async take(context: KeyspaceContext, query: PageQuery, use: Use): Promise<Moment> {
     const { limit, range } = query;
-    const [partition] = partitionsOf(range, context.engine.cluster.partitions);
+    const [partition] = partitionsOf(range, context.cluster.partitions);
     assert(partition !== undefined, 'a range of one hash tag lies in a partition');
     const isAll = ({ cursor, rows }: ScanPage): boolean =>
       (use !== 'any' && cursor.length === 0) || (use === 'once' && rows.length >= limit);
@@ -108,8 +95,7 @@ export class Moment implements RowSource {
       if (isAll(page)) return new Moment(context, partition, query, page, null);
     }
     const page = await readPage(context, partition, query, NO_BYTES, limit, 'VIEW_OPEN');
-    const opened = { partition, tag: hashTag(range.prefix), id: page.view, index: page.index };
-    const view = new ReadView(context, opened);
+    const view = new ReadView(context, partition, hashTag(range.prefix), page);
     if (!isAll(page)) return new Moment(context, partition, query, page, view);
     void view.close();
     return new Moment(context, partition, query, page, null);
@@ -124,19 +110,19 @@ export class Moment implements RowSource {
 
   async *pages(query: PageQuery): AsyncGenerator<readonly ScanRow[], void, undefined> {
     const { rows, cursor, view } = this.#page;
-    const { from, to } = query.range;
     const isFirst = query.range === this.#query.range;
-    if (this.#view === null) {
-      const isWithin = ({ key }: ScanRow): boolean =>
-        Buffer.compare(key, from) >= 0 && (to.length === 0 || Buffer.compare(key, to) < 0);
-      yield checked(isFirst ? rows : rows.filter(isWithin));
-    } else if (!isFirst) yield* pagesOf(this.#context, this.#partition, { ...query, view });
-    else {
-      yield checked(rows);
-      const limit = query.limit - rows.length;
-      if (cursor.length > 0 && limit > 0)
-        yield* pagesOf(this.#context, this.#partition, { ...query, view, limit }, cursor);
-    }
+    if (isFirst) yield checked(rows);
+    else if (this.#view === null) yield checked(rows.filter(({ key }) => isWithin(query.range, key)));
+    const limit = isFirst ? query.limit - rows.length : query.limit;
+    if (this.#view === null || (isFirst && (cursor.length === 0 || limit <= 0))) return;
+    const rest = { ...query, view, limit };
+    for await (const page of partitionPages(
+      this.#context,
+      this.#partition,
+      rest,
+      isFirst ? cursor : NO_BYTES,
+    ))
+      yield checked(page);
   }
 
   /** Reads the row of a stored key as it was. */

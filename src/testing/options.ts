@@ -1,7 +1,7 @@
 /** Checks what a test asks for, and fills in the defaults. */
 import { randomInt } from 'node:crypto';
 import { inspect } from 'node:util';
-import { checkNames } from '../client/calls/options.ts';
+import { checkNames } from '../client/calls/index.ts';
 import { RingkeepError } from '../common/errors.ts';
 import { PARTITIONS_MAX, REPLICATION_FACTOR_DEFAULT, REPLICATION_FACTOR_MAX } from '../common/limits.ts';
 import { LOG_LEVELS } from '../common/log.ts';

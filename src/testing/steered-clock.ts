@@ -1,5 +1,5 @@
 /** The time of one cluster and of its clients' leases: real time, plus what a test has let pass. */
-import { type LeaseClock, processLeaseClock, steeredClocks } from '../client/features/lease-clock.ts';
+import { type LeaseClock, processLeaseClock, steeredClocks } from '../client/features/index.ts';
 
 interface Timer {
   readonly at: number;

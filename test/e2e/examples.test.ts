@@ -62,7 +62,9 @@ function programOf({ code }: Example, url: string): string {
 }
 
 const examples = [
-  ...SOURCES.flatMap((folder) => readdirSync(join(ROOT, folder)).map((file) => `${folder}/${file}`))
+  ...SOURCES.flatMap((folder) =>
+    readdirSync(join(ROOT, folder), { recursive: true }).map((file) => `${folder}/${file}`),
+  )
     .filter((file) => file.endsWith('.ts') && !file.endsWith('.test.ts'))
     .flatMap(examplesOf),
   ...readmeExamples(),

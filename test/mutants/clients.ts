@@ -43,7 +43,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     breaks: ['G4'],
     edits: [
       {
-        in: 'Engine.failed',
+        in: 'OperationRunner.follow',
         call: 'park',
         to: 'operation.sequence !== 0 && this.#windows.renew(operation), $',
       },
@@ -101,7 +101,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     breaks: ['G2'],
     edits: [
       {
-        in: 'Specs.batch',
+        in: 'encodeItems',
         call: 'fenceChecks',
         to: "$.map((check) => ({ ...check, condition: { kind: 'CONDITION_NONE', version: 0 } }))",
       },

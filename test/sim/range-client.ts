@@ -2,16 +2,17 @@
  * A simulated client that reads ranges of keys and watches them: the production engine on virtual time, through routers or straight to the nodes. What is asked and
  * what the answers mean is for scanner.ts and watcher.ts.
  */
-import { DirectRoutes } from '../../src/client/engine/direct.ts';
-import { Engine } from '../../src/client/engine/runner.ts';
-import { ClientReporter } from '../../src/client/engine/events.ts';
-import { DEFAULT_READ, NO_WRITE, Operation } from '../../src/client/engine/operation.ts';
+
 import type { ScanPage } from '../../src/client/calls/results.ts';
+import { createSpec } from '../../src/client/calls/specs.ts';
+import { ClientReporter } from '../../src/client/engine/events.ts';
+import { Operation } from '../../src/client/engine/operation.ts';
 import { RETRY_DEFAULTS } from '../../src/client/engine/retry-policy.ts';
-import { RoutedRoutes } from '../../src/client/engine/routed.ts';
+import { OperationRunner } from '../../src/client/engine/runner.ts';
+import { asPage } from '../../src/client/features/scan.ts';
+import { asChanges } from '../../src/client/features/watch-feed.ts';
 import { NO_BYTES } from '../../src/common/bytes.ts';
 import type { RingkeepError } from '../../src/common/errors.ts';
-import { VALUE_BYTES_CEILING } from '../../src/common/limits.ts';
 import type { Changes, ScanOperation, WatchOperation } from '../../src/wire/protocol/messages.ts';
 import { type DirectSurroundings, directTransport } from './direct-transport.ts';
 import { guarded, simClock } from './sim-clock.ts';
@@ -32,7 +33,7 @@ export class RangeClient {
   /** Questions without an answer. */
   open = 0;
   private readonly world: World;
-  private readonly engine: Engine;
+  private readonly runner: OperationRunner;
 
   constructor(id: string, around: RangeSurroundings) {
     const { world, sessions, routers, nodes } = around;
@@ -45,17 +46,14 @@ export class RangeClient {
       recorder: null,
       retry: RETRY_DEFAULTS,
       clientId: Buffer.from(`${id}-range-client`.slice(0, 16).padEnd(16)),
-      wholeClientId: Buffer.from(`${id}-never-writes`.slice(0, 16).padEnd(16)),
+      ackAllClientId: Buffer.from(`${id}-never-writes`.slice(0, 16).padEnd(16)),
       connectTimeoutMs: CONNECT_MS,
       operationsMax: 1_000,
       operationBytesMax: 1_000_000,
-      valueBytesMax: VALUE_BYTES_CEILING,
       clock: simClock(world, id),
     };
     const endpoints = isRouted ? routers : nodes.map((node) => node.id);
-    this.engine = new Engine(options, (host) =>
-      isRouted ? new RoutedRoutes(host, endpoints) : new DirectRoutes(host, endpoints),
-    );
+    this.runner = new OperationRunner({ ...options, endpoints, mode: isRouted ? 'routed' : 'direct' });
   }
 
   /** Asks for a page; `done` is called once, with null for the page if there was an error. */
@@ -64,7 +62,7 @@ export class RangeClient {
     timeoutMs: number,
     done: (page: ScanPage | null, error: RingkeepError | null) => void,
   ): void {
-    this.ask({ kind: 'scan', shape: 'page', scan, watch: null }, timeoutMs, done);
+    this.ask({ kind: 'scan', resultOf: asPage, scan, watch: null }, timeoutMs, done);
   }
 
   /** Asks for changes, likewise. */
@@ -73,18 +71,18 @@ export class RangeClient {
     timeoutMs: number,
     done: (changes: Changes | null, error: RingkeepError | null) => void,
   ): void {
-    this.ask({ kind: 'watch', shape: 'changes', scan: null, watch }, timeoutMs, done);
+    this.ask({ kind: 'watch', resultOf: asChanges, scan: null, watch }, timeoutMs, done);
   }
 
   private ask<T>(
-    asked: Pick<Operation['spec'], 'kind' | 'shape' | 'scan' | 'watch'>,
+    asked: Pick<Operation['spec'], 'kind' | 'resultOf' | 'scan' | 'watch'>,
     timeoutMs: number,
     done: (result: T | null, error: RingkeepError | null) => void,
   ): void {
-    const { world, id, engine } = this;
+    const { world, id, runner } = this;
     const deadline = world.now + timeoutMs;
     const operation = new Operation({
-      ...{ ...NO_WRITE, ...DEFAULT_READ, keyspace: '', key: NO_BYTES, deadline, signal: null },
+      ...createSpec(asked.kind, asked.resultOf, '', NO_BYTES, deadline),
       ...asked,
     });
     const end = (result: T | null, error: RingkeepError | null): void => {
@@ -94,6 +92,6 @@ export class RangeClient {
     operation.resolve = (result) => end(result as T, null);
     operation.reject = (error) => end(null, error);
     this.open += 1;
-    guarded(world, id, () => engine.start(operation));
+    guarded(world, id, () => runner.start(operation));
   }
 }

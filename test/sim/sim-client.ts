@@ -5,15 +5,15 @@
  * INVARIANT: `not_applied` only if every attempt of the write was.
  */
 
+import { Session } from '../../src/client/calls/session.ts';
+import { type DedupPin, PartitionSequences } from '../../src/client/engine/dedup.ts';
+import { attemptTimeMs } from '../../src/client/engine/operation.ts';
 import {
-  attemptTimeMs,
   backoffDelayMs,
   RETRY_DEFAULTS,
   RetryBudget,
   retryClass,
 } from '../../src/client/engine/retry-policy.ts';
-import { PartitionSequences, type SessionPin } from '../../src/client/engine/dedup.ts';
-import { Session } from '../../src/client/calls/session.ts';
 import { toLatin1 } from '../../src/common/bytes.ts';
 import { assert, type ErrorCode, type Outcome } from '../../src/common/errors.ts';
 import { partitionOf } from '../../src/common/hash.ts';
@@ -66,7 +66,7 @@ interface Sub {
   readonly index: number;
 }
 
-interface Running extends SessionPin {
+interface Running extends DedupPin {
   readonly operation: Operation;
   readonly deadline: number;
   sequences: PartitionSequences | null;

@@ -3,16 +3,17 @@
  * time. It asks for the same kinds of operations as a direct client (sim-client.ts) and passes the same checks.
  * It takes no decision of its own.
  */
-import { Engine } from '../../src/client/engine/runner.ts';
+
+import { asBatchReceipt } from '../../src/client/calls/batch.ts';
+import { Session } from '../../src/client/calls/session.ts';
+import { asEntry, asReceipt } from '../../src/client/calls/specs.ts';
 import { ClientReporter } from '../../src/client/engine/events.ts';
 import { Operation as Call } from '../../src/client/engine/operation.ts';
 import { RETRY_DEFAULTS } from '../../src/client/engine/retry-policy.ts';
-import { RoutedRoutes } from '../../src/client/engine/routed.ts';
-import { Session } from '../../src/client/calls/session.ts';
+import { OperationRunner } from '../../src/client/engine/runner.ts';
 import { toLatin1 } from '../../src/common/bytes.ts';
 import { assert } from '../../src/common/errors.ts';
 import { partitionOf } from '../../src/common/hash.ts';
-import { VALUE_BYTES_CEILING } from '../../src/common/limits.ts';
 import type { ClientChecks, Operation, Wish } from './client-checks.ts';
 import { requestName } from './ghost.ts';
 import { inputsOf, wireItems } from './sim-batch.ts';
@@ -52,7 +53,7 @@ export class SimRoutedClient implements WorkloadClient {
   open = 0;
   private readonly around: RoutedSurroundings;
   private readonly clientId: Uint8Array;
-  private readonly engine: Engine;
+  private readonly runner: OperationRunner;
   private readonly running = new Map<Call, Running>();
   private readonly session = new Session();
   private values = 0;
@@ -69,14 +70,13 @@ export class SimRoutedClient implements WorkloadClient {
       recorder: this.recorder(),
       retry: RETRY_DEFAULTS,
       clientId: this.clientId,
-      wholeClientId: Buffer.from(world.random.id(), 'latin1'),
+      ackAllClientId: Buffer.from(world.random.id(), 'latin1'),
       connectTimeoutMs: CONNECT_MS,
       operationsMax: 1_000,
       operationBytesMax: 1_000_000,
-      valueBytesMax: VALUE_BYTES_CEILING,
       clock: simClock(world, id),
     };
-    this.engine = new Engine(options, (host) => new RoutedRoutes(host, routers));
+    this.runner = new OperationRunner({ ...options, mode: 'routed', endpoints: routers });
     for (let lane = 0; lane < workload.concurrency; lane += 1) this.think();
   }
 
@@ -99,7 +99,7 @@ export class SimRoutedClient implements WorkloadClient {
     const operation = checks.call({ ...wish, client: this.id, partition, input, request: '', seen }, inputs);
     const call = new Call({
       kind,
-      shape: kind === 'get' ? 'entry' : kind === 'batch' ? 'batch' : 'receipt',
+      resultOf: kind === 'get' ? asEntry : kind === 'batch' ? asBatchReceipt : asReceipt,
       keyspace: '',
       key: Buffer.from(key),
       deadline: world.now + workload.timeoutMs,
@@ -109,10 +109,9 @@ export class SimRoutedClient implements WorkloadClient {
       delta: kind === 'increment' ? wish.delta : 0,
       ttlMs: kind === 'put' ? 0 : ttlMs,
       batch: kind === 'batch' ? wireItems(items, inputs) : null,
-      isFenced: false,
+      slidingMs: 0,
       idempotencyKey: Buffer.from(wish.once),
-      copies: 0,
-      counter: false,
+      salt: null,
       unread: wish.unread,
       scan: null,
       watch: null,
@@ -136,7 +135,7 @@ export class SimRoutedClient implements WorkloadClient {
     };
     this.open += 1;
     this.running.set(call, { operation, done });
-    guarded(world, this.id, () => this.engine.start(call));
+    guarded(world, this.id, () => this.runner.start(call));
   }
 
   private think(): void {
@@ -147,7 +146,7 @@ export class SimRoutedClient implements WorkloadClient {
   }
 
   /** Where the engine tells the answers themselves, not what callers make of them. */
-  private recorder(): ConstructorParameters<typeof Engine>[0]['recorder'] {
+  private recorder(): ConstructorParameters<typeof OperationRunner>[0]['recorder'] {
     return {
       clock: () => 0,
       succeeded: (call, _result, { receipt, value }) => {
@@ -159,9 +158,6 @@ export class SimRoutedClient implements WorkloadClient {
         this.finish(call, true);
       },
       failed: () => {},
-      // Those who watch in a simulation have checks of their own (range-checks.ts).
-      beginWatch: () => '',
-      told: () => {},
     };
   }
 

@@ -4,8 +4,8 @@
 import { onTestFinished } from 'vitest';
 import type { AdminTransport } from '../../src/client/api/admin.ts';
 import { createClient, type RingkeepClient } from '../../src/client/api/client.ts';
-import type { Transport } from '../../src/client/engine/lane.ts';
-import type { ConnectOptions } from '../../src/client/calls/options.ts';
+import type { ConnectOptions } from '../../src/client/api/connect-options.ts';
+import type { Transport } from '../../src/client/engine/dialer.ts';
 import { RingkeepError } from '../../src/common/errors.ts';
 
 /** Creates a client that is destroyed after the test. */

@@ -4,7 +4,7 @@
  */
 
 import type { RingkeepClient } from '../../src/client/api/client.ts';
-import type { ConnectOptions } from '../../src/client/calls/options.ts';
+import type { ConnectOptions } from '../../src/client/api/connect-options.ts';
 import { partitionOf } from '../../src/common/hash.ts';
 import type { Random } from '../../src/common/random.ts';
 import type { Change, Reply, Request, Row } from '../../src/wire/protocol/messages.ts';

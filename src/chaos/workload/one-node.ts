@@ -4,7 +4,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
-import { decodeValue } from '../../client/calls/codec.ts';
+import { decodeValue } from '../../client/calls/index.ts';
 import { CLIENT_ID_BYTES } from '../../common/limits.ts';
 import { toJson } from '../../common/text.ts';
 import { grpcConnector } from '../../wire/dial/index.ts';

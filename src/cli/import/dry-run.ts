@@ -1,5 +1,5 @@
 /** `import --dry-run`: the first records as they would be stored. It needs no cluster and writes no file. */
-import { CODEC_TAGS } from '../../client/calls/codec.ts';
+import { CODEC_TAGS } from '../../client/calls/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { CODEC_COUNTER, keyJson } from '../../common/text.ts';
 import { describe } from '../../wire/protocol/index.ts';

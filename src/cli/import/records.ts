@@ -5,8 +5,7 @@
  * INVARIANT: numbers that are written differently never become the same key: only whole numbers that JavaScript holds
  * exactly, in their plain form, are taken as keys.
  */
-import { CODEC_TAGS, encodeValue } from '../../client/calls/codec.ts';
-import { encodeKey } from '../../client/calls/options.ts';
+import { CODEC_TAGS, encodeKey, encodeValue } from '../../client/calls/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { type Fields, isFields } from '../../common/json-shape.ts';
 import { MARK, markedRow, oldRow, type Row } from '../export-row.ts';

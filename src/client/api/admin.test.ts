@@ -44,7 +44,7 @@ function admin(answers: Readonly<Record<string, HotReply | 'away'>>): {
     asked,
     admin: new ClientAdmin({
       ...{ transport, endpoints: Object.keys(answers), requestTimeoutMs: 700 },
-      engine: { submit: () => Promise.reject(new Error('nothing is submitted')) },
+      runner: { submit: () => Promise.reject(new Error('nothing is submitted')) },
     }),
   };
 }

@@ -1,4 +1,5 @@
 /** Questions about the cluster itself, beside its data, and the copies of hot keys. */
+
 import { RingkeepError } from '../../common/errors.ts';
 import { HOT_TOLD_MAX, SALT_COPIES_MAX } from '../../common/limits.ts';
 import {
@@ -8,14 +9,24 @@ import {
   hotLimit,
   makeHello,
   mergeHot,
+  type Reply,
   type SaltOperation,
   type ToldHot,
 } from '../../wire/protocol/index.ts';
-import type { Engine } from '../engine/runner.ts';
-import type { Key } from '../features/context.ts';
-import { DEFAULT_READ, NO_WRITE } from '../engine/operation.ts';
-import { checkDelta, checkKeyspaceName, checkNames, checkTimeout, encodeKey } from '../calls/options.ts';
-import type { SaltedIn } from '../calls/results.ts';
+import {
+  type Answered,
+  checkDelta,
+  checkKeyspaceName,
+  checkNames,
+  createSpec,
+  encodeKey,
+  invalid,
+  isIntegerIn,
+  type Key,
+  timeoutOf,
+  unexpected,
+} from '../calls/index.ts';
+import type { OperationRunner } from '../engine/index.ts';
 
 /** Node names for people need no longer than this, ms. */
 const NAMES_MS = 1_000;
@@ -29,7 +40,7 @@ export type AdminTransport = Pick<Connector, 'hot' | 'adminStatus'>;
 /** What `ClientAdmin` has from its client. */
 export interface AdminSurroundings {
   readonly transport: AdminTransport;
-  readonly engine: Pick<Engine, 'submit'>;
+  readonly runner: Pick<OperationRunner, 'submit'>;
   readonly endpoints: readonly string[];
   readonly requestTimeoutMs: number;
 }
@@ -96,7 +107,7 @@ export class ClientAdmin {
   async hot(options: HotOptions = {}): Promise<HotFigures> {
     const { limit = 0, timeoutMs = this.#around.requestTimeoutMs } = options;
     if (options.limit !== undefined && !(Number.isInteger(limit) && limit >= 1 && limit <= HOT_TOLD_MAX))
-      throw new RingkeepError('INVALID_ARGUMENT', `limit must be a whole number from 1 to ${HOT_TOLD_MAX}`);
+      throw invalid(`limit must be a whole number from 1 to ${HOT_TOLD_MAX}`);
     const told: ToldHot[] = [];
     let failure: unknown;
     for (const endpoint of this.#around.endpoints) {
@@ -153,7 +164,7 @@ export class ClientAdmin {
     const { copies, delta = 1, ...rest } = options;
     checkCopies(copies);
     if (delta !== 'mixed' && BigInt(checkDelta(delta)) === 0n)
-      throw new RingkeepError('INVALID_ARGUMENT', "delta must not be 0; 'mixed' is anything");
+      throw invalid("delta must not be 0; 'mixed' is anything");
     return this.#setCopies(key, { copies, counter: true, delta: delta === 'mixed' ? 0 : delta }, rest);
   }
 
@@ -171,12 +182,10 @@ export class ClientAdmin {
   async #setCopies(key: Key, salt: SaltOperation, options: UnsaltOptions): Promise<SaltedKey> {
     const { keyspace } = options;
     if (keyspace !== undefined) checkKeyspaceName(keyspace);
-    const timeoutMs = checkTimeout('timeoutMs', options.timeoutMs, this.#around.requestTimeoutMs);
-    const { home, partitions } = await this.#around.engine.submit<SaltedIn>({
-      ...{ ...NO_WRITE, ...DEFAULT_READ, kind: 'salt', shape: 'salts' },
-      ...{ keyspace: keyspace ?? '', key: encodeKey(key), ...salt, scan: null, signal: null },
-      deadline: performance.now() + timeoutMs,
-    });
+    const timeoutMs = timeoutOf(this.#around, options);
+    const spec = createSpec('salt', asSalts, keyspace ?? '', encodeKey(key), performance.now() + timeoutMs);
+    spec.salt = { counter: false, delta: 0, ...salt };
+    const { home, partitions } = await this.#around.runner.submit(spec);
     const leaders = partitions.length === 0 ? null : await this.#leaders(Math.min(timeoutMs, NAMES_MS));
     const nodeOf = (partition: number): string | null => leaders?.get(partition) ?? null;
     return {
@@ -203,7 +212,13 @@ export class ClientAdmin {
   }
 }
 
+/** Reads where a hot key is, and where it has copies. */
+function asSalts(reply: Reply, operation: Answered): { home: number; partitions: readonly number[] } {
+  if (!reply.receipt?.salts) unexpected(reply, operation);
+  return { home: reply.receipt.partition, partitions: reply.receipt.salts.partitions };
+}
+
 function checkCopies(copies: number): void {
-  if (Number.isInteger(copies) && copies >= 1 && copies <= SALT_COPIES_MAX) return;
-  throw new RingkeepError('INVALID_ARGUMENT', `copies must be a whole number from 1 to ${SALT_COPIES_MAX}`);
+  if (isIntegerIn(copies, 1, SALT_COPIES_MAX)) return;
+  throw invalid(`copies must be a whole number from 1 to ${SALT_COPIES_MAX}`);
 }

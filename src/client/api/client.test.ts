@@ -9,7 +9,7 @@ import { RingkeepError } from '../../common/errors.ts';
 import type { HistoryEvent } from '../../common/history.ts';
 import { toJson } from '../../common/text.ts';
 import { createClient } from './client.ts';
-import type { ConnectOptions } from '../calls/options.ts';
+import type { ConnectOptions } from './connect-options.ts';
 
 function setUp(options: Partial<ConnectOptions> = {}) {
   const model = new StoreModel();

@@ -1,60 +1,76 @@
 /**
  * The client that `connect` returns: the default keyspace, named keyspaces, events and the ways to end. It
- * wires the engine to one of the two ways to reach a cluster and holds no protocol of its own.
+ * puts the runner and the features together and holds no protocol of its own.
  */
 
 import { randomBytes } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
-import { RingkeepError } from '../../common/errors.ts';
-import { CLIENT_ID_BYTES, VALUE_BYTES_CEILING } from '../../common/limits.ts';
+import { CLIENT_ID_BYTES } from '../../common/limits.ts';
 import { grpcConnector } from '../../wire/dial/index.ts';
-import { type AdminTransport, ClientAdmin } from './admin.ts';
-import type { BatchOperation, BatchReceipt } from '../calls/batch.ts';
-import { DirectRoutes } from '../engine/direct.ts';
-import { Engine } from '../engine/runner.ts';
-import { type ClientEvents, ClientReporter } from '../engine/events.ts';
-import { HistoryRecorder } from '../engine/history.ts';
-import { Keyspace } from './keyspace.ts';
-import type { Key, KeyspaceContext, PutResult } from '../features/context.ts';
-import type { Lease } from '../features/lease.ts';
-import { leaseClockAt } from '../features/lease-clock.ts';
-import type { Transport } from '../engine/lane.ts';
-import type { Lock } from '../features/lock.ts';
-import { checkCache, NearCache } from '../features/near-cache.ts';
 import {
-  type AddOptions,
-  type ConditionalOptions,
-  type ConnectOptions,
   checkAck,
-  checkCodec,
   checkKeyspaceName,
   checkNames,
-  checkTimeout,
-  type FencedOptions,
-  type IncrementOptions,
-  KEYSPACE_NAMES,
-  type KeyspaceOptions,
-  type LeaseOptions,
+  type Entry,
+  type Key,
   type LivingOptions,
-  type PutOptions,
   type ReadOptions,
-  type ResolvedOptions,
-  resolveOptions,
-  type TouchOptions,
-  type WriteOptions,
-} from '../calls/options.ts';
-import { type PageOptions, scanPages } from '../pages.ts';
-import type { ReadView } from '../features/read-view.ts';
-import type { CounterReceipt, Entry, Receipt, ScanPage } from '../calls/results.ts';
-import { RoutedRoutes } from '../engine/routed.ts';
-import type { CountOptions, ScannedEntry, ScannedKey, ScanOptions } from '../features/scan.ts';
-import { Session } from '../calls/session.ts';
-import type { UpdateResult } from '../features/update.ts';
-import type { Watch, WatchOptions } from '../features/watch.ts';
-import { WatchTurns } from '../features/watch-slots.ts';
+  type ScanPage,
+  Session,
+  timeoutOf,
+} from '../calls/index.ts';
+import {
+  type ClientEvents,
+  ClientReporter,
+  HistoryRecorder,
+  OperationRunner,
+  type Transport,
+} from '../engine/index.ts';
+import {
+  checkCache,
+  leaseClockAt,
+  NearCache,
+  type PageOptions,
+  type ReadView,
+  type ScannedEntry,
+  type ScanOptions,
+  scanPages,
+  type UpdateResult,
+  type Watch,
+  type WatchOptions,
+  WatchSlots,
+} from '../features/index.ts';
+import { type AdminTransport, ClientAdmin } from './admin.ts';
+import { type ConnectOptions, checkCodec, type ResolvedOptions, resolveOptions } from './connect-options.ts';
+import { type CachedContext, Keyspace, type KeyspaceOptions } from './keyspace.ts';
+
+/** Names of the options of a keyspace. */
+const KEYSPACE_NAMES: ReadonlySet<string> = new Set(['codec', 'ack', 'cache']);
+
+// The calls of the default keyspace, which has no type of values: those that return a value are told it.
+export interface RingkeepClient extends Omit<Keyspace, 'name' | 'cacheFigures' | 'context'> {
+  /** Reads a value of the default keyspace; see {@link Keyspace.get}. */
+  get<T = unknown>(key: Key, options?: ReadOptions): Promise<T | undefined>;
+  /** Reads a value with its version; see {@link Keyspace.getEntry}. */
+  getEntry<T = unknown>(key: Key, options?: ReadOptions): Promise<Entry<T> | undefined>;
+  /** Changes a value of the default keyspace that depends on what is there; see {@link Keyspace.update}. */
+  update<T = unknown>(
+    key: Key,
+    compute: (current: T | undefined) => T | undefined | Promise<T | undefined>,
+    options?: LivingOptions,
+  ): Promise<UpdateResult<T>>;
+  /** Reads many keys of the default keyspace; see {@link Keyspace.getMany}. */
+  getMany<T = unknown>(keys: Iterable<Key>, options?: ReadOptions): Promise<(T | undefined)[]>;
+  /** Scans the default keyspace; see {@link Keyspace.scan}. */
+  scan<T = unknown>(prefix?: Key, options?: ScanOptions): AsyncGenerator<ScannedEntry<T>, void, undefined>;
+  /** Opens a read view of the default keyspace; see {@link Keyspace.view}. */
+  view<T = unknown>(key: Key): Promise<ReadView<T>>;
+  /** Watches the default keyspace; see {@link Keyspace.watch}. */
+  watch<T = unknown>(prefix?: Key, options?: WatchOptions): Watch<T>;
+}
 
 /**
- * A client of one cluster. Safe to share by everything in a process; it connects when it is first used.
+ * A client of one cluster, with all calls of a {@link Keyspace} for the default one. Safe to share by everything in a process; it connects when it is first used.
  *
  * @example
  * const db = connect('ringkeep://127.0.0.1:7400');
@@ -64,13 +80,21 @@ import { WatchTurns } from '../features/watch-slots.ts';
  *   await db.close();
  * }
  */
+// biome-ignore lint/suspicious/noUnsafeDeclarationMerging: the static block gives it these methods
 export class RingkeepClient {
-  readonly #engine: Engine;
-  readonly #options: ResolvedOptions;
+  static {
+    // The very methods of a keyspace, on the client's own `context`.
+    for (const [name, member] of Object.entries(Object.getOwnPropertyDescriptors(Keyspace.prototype))) {
+      if (name !== 'constructor' && 'value' in member)
+        Object.defineProperty(RingkeepClient.prototype, name, member);
+    }
+  }
+
+  /** @internal That of the default keyspace. */
+  declare readonly context: CachedContext;
+  readonly #runner: OperationRunner;
   readonly #reporter: ClientReporter;
-  readonly #default: Keyspace;
   readonly #ending = new AbortController();
-  readonly #turns = new WatchTurns();
   readonly #caches = new Map<string, NearCache>();
   /** Questions about the cluster itself. */
   readonly admin: ClientAdmin;
@@ -81,152 +105,37 @@ export class RingkeepClient {
   constructor(options: ResolvedOptions, transport: Transport, admin: AdminTransport) {
     const clientId = randomBytes(CLIENT_ID_BYTES);
     setMaxListeners(0, this.#ending.signal);
-    this.#options = options;
-    this.#reporter = new ClientReporter(options.logger);
+    const { endpoints, codec, ack, requestTimeoutMs } = options;
+    const reporter = new ClientReporter(options.logger);
     const recorder = options.recorder === undefined ? null : new HistoryRecorder(clientId, options.recorder);
-    const { retry, connectTimeoutMs, operationsMax, operationBytesMax, endpoints, mode } = options;
-    this.#engine = new Engine(
-      {
-        transport,
-        reporter: this.#reporter,
-        recorder,
-        retry,
-        clientId,
-        wholeClientId: randomBytes(CLIENT_ID_BYTES),
-        connectTimeoutMs,
-        operationsMax,
-        operationBytesMax,
-        waitingBytesMax: options.waitingBytesMax,
-        valueBytesMax: VALUE_BYTES_CEILING,
-      },
-      (host) => (mode === 'routed' ? new RoutedRoutes(host, endpoints) : new DirectRoutes(host, endpoints)),
-    );
-    this.#default = this.#keyspace('', {});
-    const { requestTimeoutMs } = options;
-    this.admin = new ClientAdmin({ transport: admin, engine: this.#engine, endpoints, requestTimeoutMs });
-  }
-
-  /** Writes a value in the default keyspace; see {@link Keyspace.put}. */
-  put(key: Key, value: unknown, options?: PutOptions): Promise<Receipt> {
-    return this.#default.put(key, value, options);
-  }
-
-  /** Reads a value of the default keyspace; see {@link Keyspace.get}. */
-  get<T = unknown>(key: Key, options?: ReadOptions): Promise<T | undefined> {
-    return this.#default.get(key, options) as Promise<T | undefined>;
-  }
-
-  /** Reads a value with its version; see {@link Keyspace.getEntry}. */
-  getEntry<T = unknown>(key: Key, options?: ReadOptions): Promise<Entry<T> | undefined> {
-    return this.#default.getEntry(key, options) as Promise<Entry<T> | undefined>;
-  }
-
-  /** Deletes a key of the default keyspace; see {@link Keyspace.delete}. */
-  delete(key: Key, options?: ConditionalOptions): Promise<Receipt> {
-    return this.#default.delete(key, options);
-  }
-
-  /** Changes a value of the default keyspace that depends on what is there; see {@link Keyspace.update}. */
-  update<T = unknown>(
-    key: Key,
-    compute: (current: T | undefined) => T | undefined | Promise<T | undefined>,
-    options?: LivingOptions,
-  ): Promise<UpdateResult<T>> {
-    return (this.#default as Keyspace<T>).update(key, compute, options);
-  }
-
-  /** Lets a value of the default keyspace go after a time; see {@link Keyspace.expire}. */
-  expire(key: Key, ttlMs: number, options?: TouchOptions): Promise<Receipt> {
-    return this.#default.expire(key, ttlMs, options);
-  }
-
-  /** Lets a value of the default keyspace stay; see {@link Keyspace.persist}. */
-  persist(key: Key, options?: TouchOptions): Promise<Receipt> {
-    return this.#default.persist(key, options);
-  }
-
-  /** Reads many keys of the default keyspace; see {@link Keyspace.getMany}. */
-  getMany<T = unknown>(keys: Iterable<Key>, options?: ReadOptions): Promise<(T | undefined)[]> {
-    return this.#default.getMany(keys, options) as Promise<(T | undefined)[]>;
-  }
-
-  /** Writes many entries of the default keyspace, with a result for each; see {@link Keyspace.putMany}. */
-  putMany(entries: Iterable<readonly [Key, unknown]>, options?: LivingOptions): Promise<PutResult[]> {
-    return this.#default.putMany(entries, options);
-  }
-
-  /** Deletes many keys of the default keyspace, with a result for each; see {@link Keyspace.deleteMany}. */
-  deleteMany(keys: Iterable<Key>, options?: WriteOptions): Promise<PutResult[]> {
-    return this.#default.deleteMany(keys, options);
-  }
-
-  /** Deletes the keys of the default keyspace that begin with `prefix`; see {@link Keyspace.clear}. */
-  clear(prefix: Key, options?: WriteOptions): Promise<number> {
-    return this.#default.clear(prefix, options);
-  }
-
-  /** Writes several keys of the default keyspace at once; see {@link Keyspace.batch}. */
-  batch(operations: Iterable<BatchOperation>, options?: FencedOptions): Promise<BatchReceipt> {
-    return this.#default.batch(operations, options);
-  }
-
-  /** Adds to a counter of the default keyspace; see {@link Keyspace.increment}. */
-  increment(key: Key, delta?: number | bigint, options?: IncrementOptions): Promise<CounterReceipt> {
-    return this.#default.increment(key, delta, options);
-  }
-
-  /** Adds to a counter of the default keyspace without asking for its value; see {@link Keyspace.add}. */
-  add(key: Key, delta?: number | bigint, options?: AddOptions): Promise<Receipt> {
-    return this.#default.add(key, delta, options);
-  }
-
-  /** Scans the default keyspace; see {@link Keyspace.scan}. */
-  scan<T = unknown>(prefix?: Key, options?: ScanOptions): AsyncGenerator<ScannedEntry<T>, void, undefined> {
-    return (this.#default as Keyspace<T>).scan(prefix, options);
-  }
-
-  /** Scans the keys of the default keyspace; see {@link Keyspace.keys}. */
-  keys(prefix?: Key, options?: ScanOptions): AsyncGenerator<ScannedKey, void, undefined> {
-    return this.#default.keys(prefix, options);
-  }
-
-  /** Counts keys of the default keyspace; see {@link Keyspace.count}. */
-  count(prefix?: Key, options?: CountOptions): Promise<number> {
-    return this.#default.count(prefix, options);
-  }
-
-  /** Opens a read view of the default keyspace; see {@link Keyspace.view}. */
-  view<T = unknown>(key: Key): Promise<ReadView<T>> {
-    return (this.#default as Keyspace<T>).view(key);
-  }
-
-  /** Watches the default keyspace; see {@link Keyspace.watch}. */
-  watch<T = unknown>(prefix?: Key, options?: WatchOptions): Watch<T> {
-    return (this.#default as Keyspace<T>).watch(prefix, options);
-  }
-
-  /** Puts `value` in the default keyspace, which stays as long as it is renewed; see {@link Keyspace.lease}. */
-  lease(key: Key, value: unknown, options?: LeaseOptions): Promise<Lease> {
-    return this.#default.lease(key, value, options);
-  }
-
-  /** Takes a lock of the default keyspace; see {@link Keyspace.lock}. */
-  lock(name: Key, options?: LeaseOptions): Promise<Lock> {
-    return this.#default.lock(name, options);
-  }
-
-  /** Takes a lock of the default keyspace unless somebody has it; see {@link Keyspace.tryLock}. */
-  tryLock(name: Key, options?: LeaseOptions): Promise<Lock | null> {
-    return this.#default.tryLock(name, options);
-  }
-
-  /**
-   * Writes bytes under the tag of their codec into the default keyspace; see {@link Keyspace.putEncoded}.
-   *
-   * @internal For `ringkeep put` and `ringkeep import`.
-   */
-  putEncoded(key: Key, value: Uint8Array, codec: number, options?: PutOptions): Promise<Receipt> {
-    return this.#default.putEncoded(key, value, codec, options);
+    const ackAllClientId = randomBytes(CLIENT_ID_BYTES);
+    const runner = new OperationRunner({
+      ...options,
+      transport,
+      reporter,
+      recorder,
+      clientId,
+      ackAllClientId,
+    });
+    const context: CachedContext = {
+      name: '',
+      codec,
+      ack,
+      requestTimeoutMs,
+      session: this.defaultSession,
+      runner,
+      cluster: runner.cluster,
+      recorder,
+      clock: () => leaseClockAt(endpoints),
+      ending: this.#ending.signal,
+      watchSlots: new WatchSlots(),
+      cache: null,
+    };
+    // Not enumerable: who logs a client is not shown its insides.
+    Object.defineProperty(this, 'context', { value: context, configurable: true });
+    this.#reporter = reporter;
+    this.#runner = runner;
+    this.admin = new ClientAdmin({ transport: admin, runner, endpoints, requestTimeoutMs });
   }
 
   /**
@@ -239,7 +148,15 @@ export class RingkeepClient {
   keyspace<T = unknown>(name: string, options: KeyspaceOptions = {}): Keyspace<T> {
     checkKeyspaceName(name);
     checkNames('keyspace', options, KEYSPACE_NAMES);
-    return this.#keyspace<T>(name, options);
+    const codec = checkCodec(options.codec, this.context.codec);
+    const context = { ...this.context, name, codec, ack: checkAck(options.ack, this.context.ack) };
+    if (options.cache === undefined) return new Keyspace<T>(context);
+    const settings = checkCache(options.cache);
+    // Whoever asks for the same keyspace in each call shares what is kept of it.
+    const key = JSON.stringify([name, settings]);
+    const cache = this.#caches.get(key) ?? new NearCache(context, settings);
+    this.#caches.set(key, cache);
+    return new Keyspace<T>({ ...context, cache });
   }
 
   /**
@@ -258,35 +175,13 @@ export class RingkeepClient {
     return token === undefined ? new Session() : Session.from(token);
   }
 
-  #keyspace<T>(name: string, options: KeyspaceOptions): Keyspace<T> {
-    const context: KeyspaceContext = {
-      engine: this.#engine,
-      name,
-      codec: checkCodec(options.codec, this.#options.codec),
-      ack: checkAck(options.ack, this.#options.ack),
-      requestTimeoutMs: this.#options.requestTimeoutMs,
-      clock: () => leaseClockAt(this.#options.endpoints),
-      ending: this.#ending.signal,
-      turns: this.#turns,
-      cache: null,
-      session: this.defaultSession,
-    };
-    if (options.cache === undefined) return new Keyspace<T>(context);
-    const settings = checkCache(options.cache);
-    // Whoever asks for the same keyspace in each call shares what is kept of it.
-    const key = JSON.stringify([name, settings]);
-    const cache = this.#caches.get(key) ?? new NearCache(context, settings);
-    this.#caches.set(key, cache);
-    return new Keyspace<T>({ ...context, cache });
-  }
-
   /**
    * Reads the pages of one partition in key order, each linearizable, all of them together no snapshot.
    *
    * @internal For `ringkeep export`.
    */
   pages(options: PageOptions): AsyncGenerator<ScanPage, void, undefined> {
-    return scanPages(this.#engine, options, this.#options.requestTimeoutMs);
+    return scanPages(this.context, options);
   }
 
   /**
@@ -295,18 +190,13 @@ export class RingkeepClient {
    * @internal
    */
   async partitions(): Promise<number> {
-    if (this.#engine.cluster.partitions === 0) await this.ready();
-    return this.#engine.cluster.partitions;
-  }
-
-  /** @internal That of the default keyspace. */
-  get context(): KeyspaceContext {
-    return this.#default.context;
+    if (this.#runner.cluster.partitions === 0) await this.ready();
+    return this.#runner.cluster.partitions;
   }
 
   /** @internal Whether a write has not ended yet. */
   get isWriting(): boolean {
-    return [...this.#engine.open].some(({ isWrite }) => isWrite);
+    return this.#runner.open.some(({ isWrite }) => isWrite);
   }
 
   /**
@@ -318,8 +208,7 @@ export class RingkeepClient {
    * await db.ready({ timeoutMs: 2_000 });
    */
   async ready(options: { readonly timeoutMs?: number } = {}): Promise<void> {
-    const timeoutMs = checkTimeout('timeoutMs', options.timeoutMs, this.#options.requestTimeoutMs);
-    await this.#engine.ready(performance.now() + timeoutMs);
+    await this.#runner.ready(timeoutOf(this.context, options));
   }
 
   /**
@@ -344,7 +233,7 @@ export class RingkeepClient {
   /** Takes no new operations, ends watches, waits for the open operations to end, then ends all connections. Never rejects. */
   close(): Promise<void> {
     this.#ending.abort();
-    return this.#engine.close();
+    return this.#runner.close();
   }
 
   /**
@@ -353,7 +242,7 @@ export class RingkeepClient {
    */
   destroy(): void {
     this.#ending.abort();
-    this.#engine.destroy();
+    this.#runner.destroy();
   }
 
   /** As `close`, for `await using`. */
@@ -373,8 +262,5 @@ export function createClient(
   options?: Partial<ConnectOptions>,
   admin: AdminTransport = grpcConnector,
 ): RingkeepClient {
-  if (typeof target !== 'string' && (target === null || typeof target !== 'object')) {
-    throw new RingkeepError('INVALID_ARGUMENT', 'connect takes a URL or an object with endpoints');
-  }
   return new RingkeepClient(resolveOptions(target, options), transport, admin);
 }

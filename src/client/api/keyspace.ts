@@ -1,54 +1,123 @@
 /**
- * The operations on one keyspace: what they promise, and their way to the engine; how they are checked and encoded is specs.ts. It
- * holds no state but its name and defaults. `db.put` and its like are the same operations on the default keyspace.
+ * The calls on one keyspace, and what each of them promises. A call on one key becomes a spec (calls/specs.ts), which the runner sees to its end
+ * (engine/runner.ts); the others are features.
+ * INVARIANT: methods use `this.context` and each other, and nothing private: they are those of the client as well (client.ts).
  */
-import { RingkeepError } from '../../common/errors.ts';
+
+import { assert, RingkeepError } from '../../common/errors.ts';
 import { CODEC_TAG_MAX } from '../../common/limits.ts';
-import type { BatchOperation, BatchReceipt } from '../calls/batch.ts';
-import * as bulk from '../features/bulk.ts';
-import { CODEC_TAGS, encodeValue } from '../calls/codec.ts';
-import { type Key, type KeyspaceContext, type PutResult, refused } from '../features/context.ts';
-import type { Lease } from '../features/lease.ts';
-import { type Lock, takeLease, takeLock, tryLock } from '../features/lock.ts';
-import type { CacheFigures } from '../features/near-cache.ts';
-import type { OperationSpec } from '../engine/operation.ts';
 import {
+  type Ack,
   type AddOptions,
+  asEntry,
+  asValue,
+  type BatchOperation,
+  type BatchReceipt,
+  batchSpec,
+  type CallDefaults,
+  CODEC_TAGS,
+  type CodecName,
   type ConditionalOptions,
-  checkAck,
+  type CounterReceipt,
   checkDelta,
-  checkNames,
   checkTtl,
+  detached,
+  type Entry,
+  encodeValue,
   type FencedOptions,
+  getSpec,
   type IncrementOptions,
+  invalid,
+  isIntegerIn,
+  type Key,
   type LeaseOptions,
-  LIVING_NAMES,
   type LivingOptions,
+  NO_OPTIONS,
+  type OperationSpec,
   type PutOptions,
+  putSpec,
   type ReadOptions,
+  type Receipt,
+  type ResultOf,
   type TouchOptions,
   type WriteOptions,
-} from '../calls/options.ts';
-import { rangeOf } from '../features/range.ts';
-import { ReadView } from '../features/read-view.ts';
-import type { CounterReceipt, Entry, Receipt } from '../calls/results.ts';
+  writeSpec,
+} from '../calls/index.ts';
 import {
+  type CacheFigures,
+  type CacheOptions,
   type CountOptions,
-  countQuery,
+  clearPrefix,
   countRows,
+  deleteMany,
   entryOf,
+  getMany,
+  type KeyspaceContext,
   keyOf,
+  type Lease,
+  type Lock,
+  type NearCache,
+  type PutResult,
+  putMany,
+  ReadView,
+  rangeOf,
+  runUpdate,
   type ScannedEntry,
   type ScannedKey,
   type ScanOptions,
   scanned,
   scanQuery,
-} from '../features/scan.ts';
-import { NO_OPTIONS, Specs } from '../calls/specs.ts';
-import { runUpdate, type UpdateResult } from '../features/update.ts';
-import { Watch, type WatchOptions } from '../features/watch.ts';
+  takeLease,
+  takeLock,
+  tryLock,
+  type UpdateResult,
+  Watch,
+  type WatchOptions,
+} from '../features/index.ts';
 
-export type { Key, PutResult } from '../features/context.ts';
+/** Options of a keyspace. */
+export interface KeyspaceOptions {
+  /** How values are encoded; default: the client's. They are read by the codec they were stored with. */
+  readonly codec?: CodecName;
+  /** Acknowledgement of writes that do not say; default: the client's. */
+  readonly ack?: Ack;
+  /** Keeps what gets have read in the memory of this process (docs/SCANS-AND-WATCHES.md); default: nothing is kept. */
+  readonly cache?: CacheOptions;
+}
+
+/** The context of a keyspace, with the values that are kept in memory; null: none are. */
+export type CachedContext = KeyspaceContext & { readonly cache: NearCache | null };
+
+/** Turns what a check threw into a rejection, so that callers have one way to hear of errors. */
+function refused(error: unknown): Promise<never> {
+  assert(error instanceof RingkeepError, `checking arguments threw ${String(error)}`);
+  return Promise.reject(error);
+}
+
+/** Sends a get, or answers it from the near cache, unless it asks for a level. */
+function read<R>(context: CachedContext, resultOf: ResultOf<R>, key: Key, options: ReadOptions): Promise<R> {
+  const { runner, cache } = context;
+  try {
+    const spec = getSpec(context, resultOf, key, options);
+    return cache === null || options.read !== undefined ? runner.submit(spec) : cache.read(spec);
+  } catch (error) {
+    return refused(error);
+  }
+}
+
+/** Sends the write that `specOf` makes, through the near cache. */
+function write<R extends Receipt>(
+  context: CachedContext,
+  specOf: (defaults: CallDefaults) => OperationSpec<R>,
+): Promise<R> {
+  const { runner, cache } = context;
+  try {
+    const spec = specOf(context);
+    return cache === null ? runner.submit(spec) : cache.write(spec);
+  } catch (error) {
+    return refused(error);
+  }
+}
 
 /**
  * A named part of the key space with its own codec. Keys of different keyspaces never meet: key `1` of
@@ -59,13 +128,11 @@ export type { Key, PutResult } from '../features/context.ts';
  * await sessions.put('1', { user: 'ada' });
  */
 export class Keyspace<T = unknown> {
-  readonly #context: KeyspaceContext;
-  readonly #specs: Specs<T>;
+  readonly #context: CachedContext;
 
   /** @internal Use `db.keyspace(name)`. */
-  constructor(context: KeyspaceContext) {
+  constructor(context: CachedContext) {
     this.#context = context;
-    this.#specs = new Specs(context);
   }
 
   /** Name of the keyspace; empty for the default one. */
@@ -78,16 +145,9 @@ export class Keyspace<T = unknown> {
     return this.#context.cache?.figures ?? null;
   }
 
-  /** Sends a get, or answers it from the near cache, unless it asks for a level. */
-  #read<R>(spec: OperationSpec, { read }: ReadOptions): Promise<R> {
-    const { engine, cache } = this.#context;
-    return cache === null || read !== undefined ? engine.submit<R>(spec) : cache.read<R>(spec);
-  }
-
-  /** Sends a write, past the near cache. */
-  #write<R extends Receipt>(spec: OperationSpec): Promise<R> {
-    const { engine, cache } = this.#context;
-    return cache === null ? engine.submit<R>(spec) : cache.write<R>(spec);
+  /** @internal What its calls have in common; also for `ringkeep/level` and the command line, which read pages of their own. */
+  get context(): CachedContext {
+    return this.#context;
   }
 
   /**
@@ -109,11 +169,9 @@ export class Keyspace<T = unknown> {
    * await db.put('session:1', { user: 1 }, { ttlMs: 30 * 60_000 });
    */
   put(key: Key, value: T, options: PutOptions = NO_OPTIONS): Promise<Receipt> {
-    try {
-      return this.#write(this.#specs.put(key, value, options));
-    } catch (error) {
-      return refused(error);
-    }
+    return write(this.context, (defaults) =>
+      putSpec(defaults, key, encodeValue(defaults.codec, value), CODEC_TAGS[defaults.codec], options),
+    );
   }
 
   /**
@@ -124,11 +182,7 @@ export class Keyspace<T = unknown> {
    * const user = await db.get('user:1');
    */
   get(key: Key, options: ReadOptions = NO_OPTIONS): Promise<T | undefined> {
-    try {
-      return this.#read<T | undefined>(this.#specs.read(key, 'value', options), options);
-    } catch (error) {
-      return refused(error);
-    }
+    return read(this.context, asValue<T>, key, options);
   }
 
   /**
@@ -139,11 +193,7 @@ export class Keyspace<T = unknown> {
    * if (entry !== undefined) console.log(entry.version, entry.value);
    */
   getEntry(key: Key, options: ReadOptions = NO_OPTIONS): Promise<Entry<T> | undefined> {
-    try {
-      return this.#read<Entry<T> | undefined>(this.#specs.read(key, 'entry', options), options);
-    } catch (error) {
-      return refused(error);
-    }
+    return read(this.context, asEntry<T>, key, options);
   }
 
   /**
@@ -153,11 +203,7 @@ export class Keyspace<T = unknown> {
    * await db.delete('user:1');
    */
   delete(key: Key, options: ConditionalOptions = NO_OPTIONS): Promise<Receipt> {
-    try {
-      return this.#write(this.#specs.write('delete', 'receipt', key, options, {}));
-    } catch (error) {
-      return refused(error);
-    }
+    return write(this.context, (defaults) => writeSpec(defaults, 'delete', key, options));
   }
 
   /**
@@ -168,12 +214,9 @@ export class Keyspace<T = unknown> {
    * await db.expire('session:1', 30 * 60_000);
    */
   expire(key: Key, ttlMs: number, options: TouchOptions = NO_OPTIONS): Promise<Receipt> {
-    try {
-      const living = { ttlMs: checkTtl(ttlMs) };
-      return this.#write(this.#specs.write('touch', 'receipt', key, options, living));
-    } catch (error) {
-      return refused(error);
-    }
+    return write(this.context, (defaults) =>
+      writeSpec(defaults, 'touch', key, options, { ttlMs: checkTtl(ttlMs) }),
+    );
   }
 
   /**
@@ -183,11 +226,7 @@ export class Keyspace<T = unknown> {
    * await db.persist('session:1');
    */
   persist(key: Key, options: TouchOptions = NO_OPTIONS): Promise<Receipt> {
-    try {
-      return this.#write(this.#specs.write('touch', 'receipt', key, options, {}));
-    } catch (error) {
-      return refused(error);
-    }
+    return write(this.context, (defaults) => writeSpec(defaults, 'touch', key, options));
   }
 
   /**
@@ -201,18 +240,12 @@ export class Keyspace<T = unknown> {
    * @example
    * const { value } = await db.update('user:1', (user) => ({ ...user, visits: (user?.visits ?? 0) + 1 }));
    */
-  async update(
+  update(
     key: Key,
     compute: (current: T | undefined) => T | undefined | Promise<T | undefined>,
     options: LivingOptions = NO_OPTIONS,
   ): Promise<UpdateResult<T>> {
-    checkNames('update', options, LIVING_NAMES);
-    checkTtl(options.ttlMs);
-    if (typeof compute !== 'function') {
-      throw new RingkeepError('INVALID_ARGUMENT', 'update takes a function that computes the value');
-    }
-    this.#specs.refuseEarly(checkAck(options.ack, this.#context.ack));
-    return runUpdate(this, key, compute, options, this.#specs.deadline(options));
+    return runUpdate(this.context, this, key, compute, options);
   }
 
   /**
@@ -223,7 +256,7 @@ export class Keyspace<T = unknown> {
    * const [ada, alan] = await db.getMany(['user:1', 'user:2']);
    */
   getMany(keys: Iterable<Key>, options: ReadOptions = NO_OPTIONS): Promise<(T | undefined)[]> {
-    return bulk.getMany(this, keys, options);
+    return getMany(this.context, keys, options, this.get.bind(this));
   }
 
   /**
@@ -236,7 +269,7 @@ export class Keyspace<T = unknown> {
    * const failed = results.filter((result) => !result.ok);
    */
   putMany(entries: Iterable<readonly [Key, T]>, options: LivingOptions = NO_OPTIONS): Promise<PutResult[]> {
-    return bulk.putMany(this, entries, options);
+    return putMany(this.context, entries, options, this.put.bind(this));
   }
 
   /**
@@ -248,7 +281,7 @@ export class Keyspace<T = unknown> {
    * const failed = results.filter((result) => !result.ok);
    */
   deleteMany(keys: Iterable<Key>, options: WriteOptions = NO_OPTIONS): Promise<PutResult[]> {
-    return bulk.deleteMany(this, keys, options);
+    return deleteMany(this.context, keys, options, this.delete.bind(this));
   }
 
   /**
@@ -261,7 +294,7 @@ export class Keyspace<T = unknown> {
    * const deleted = await db.clear('draft:');
    */
   clear(prefix: Key, options: WriteOptions = NO_OPTIONS): Promise<number> {
-    return bulk.clear(this, prefix, options);
+    return clearPrefix(this.context, prefix, options, this.delete.bind(this));
   }
 
   /**
@@ -281,12 +314,10 @@ export class Keyspace<T = unknown> {
     delta: number | bigint = 1,
     options: IncrementOptions = NO_OPTIONS,
   ): Promise<CounterReceipt> {
-    try {
+    return write(this.context, (defaults) => {
       const what = { delta: checkDelta(delta), ttlMs: checkTtl(options.ttlMs) };
-      return this.#write(this.#specs.write('increment', 'counter', key, options, what));
-    } catch (error) {
-      return refused(error);
-    }
+      return writeSpec(defaults, 'increment', key, options, what) as OperationSpec<CounterReceipt>;
+    });
   }
 
   /**
@@ -299,12 +330,10 @@ export class Keyspace<T = unknown> {
    * await db.add('visits');
    */
   add(key: Key, delta: number | bigint = 1, options: AddOptions = NO_OPTIONS): Promise<Receipt> {
-    try {
+    return write(this.context, (defaults) => {
       const what = { delta: checkDelta(delta), ttlMs: checkTtl(options.ttlMs), unread: true };
-      return this.#write(this.#specs.write('increment', 'receipt', key, options, what));
-    } catch (error) {
-      return refused(error);
-    }
+      return writeSpec(defaults, 'increment', key, options, what);
+    });
   }
 
   /**
@@ -324,11 +353,7 @@ export class Keyspace<T = unknown> {
    * ]);
    */
   batch(operations: Iterable<BatchOperation<T>>, options: FencedOptions = NO_OPTIONS): Promise<BatchReceipt> {
-    try {
-      return this.#write(this.#specs.batch(operations, options));
-    } catch (error) {
-      return refused(error);
-    }
+    return write(this.context, (defaults) => batchSpec(defaults, operations, options));
   }
 
   /**
@@ -345,8 +370,8 @@ export class Keyspace<T = unknown> {
    * for await (const { key, value } of db.scan('user:', { limit: 100 })) console.log(key, value);
    */
   scan(prefix: Key = '', options: ScanOptions = {}): AsyncGenerator<ScannedEntry<T>, void, undefined> {
-    const query = scanQuery(this.#context, rangeOf(prefix, options), 'SCAN_ROWS', options);
-    return scanned(this.#context, query, entryOf<T>);
+    const query = scanQuery(this.context, rangeOf(prefix, options), 'SCAN_ROWS', options);
+    return scanned(this.context, query, entryOf<T>);
   }
 
   /**
@@ -356,8 +381,8 @@ export class Keyspace<T = unknown> {
    * for await (const { key, version } of db.keys('user:')) console.log(key, version);
    */
   keys(prefix: Key = '', options: ScanOptions = {}): AsyncGenerator<ScannedKey, void, undefined> {
-    const query = scanQuery(this.#context, rangeOf(prefix, options), 'SCAN_KEYS', options);
-    return scanned(this.#context, query, keyOf);
+    const query = scanQuery(this.context, rangeOf(prefix, options), 'SCAN_KEYS', options);
+    return scanned(this.context, query, keyOf);
   }
 
   /**
@@ -367,8 +392,8 @@ export class Keyspace<T = unknown> {
    * @example
    * const users = await db.count('user:');
    */
-  async count(prefix: Key = '', options: CountOptions = {}): Promise<number> {
-    return countRows(this.#context, countQuery(this.#context, rangeOf(prefix, options), options));
+  count(prefix: Key = '', options: CountOptions = {}): Promise<number> {
+    return countRows(this.context, prefix, options);
   }
 
   /**
@@ -384,7 +409,7 @@ export class Keyspace<T = unknown> {
    * }
    */
   async view(key: Key): Promise<ReadView<T>> {
-    return ReadView.open<T>(this.#context, key);
+    return ReadView.open<T>(this.context, key);
   }
 
   /**
@@ -398,7 +423,7 @@ export class Keyspace<T = unknown> {
    * for await (const { type, key, value } of changes) console.log(type, key, value);
    */
   watch(prefix: Key = '', options: WatchOptions = {}): Watch<T> {
-    return new Watch<T>(this.#context, prefix, options);
+    return new Watch<T>(this.context, prefix, options);
   }
 
   /**
@@ -412,10 +437,8 @@ export class Keyspace<T = unknown> {
    * const lease = await db.lease('service:web:2', { address: '10.0.0.8:80' }, { ttlMs: 3_000 });
    * await lease.release();
    */
-  async lease(key: Key, value: T, options: LeaseOptions = NO_OPTIONS): Promise<Lease> {
-    const { codec } = this.#context;
-    const encoded = { value: encodeValue(codec, value), codec: CODEC_TAGS[codec] };
-    return takeLease(this.#rows, key, encoded, options, this.#context);
+  lease(key: Key, value: T, options: LeaseOptions = NO_OPTIONS): Promise<Lease> {
+    return takeLease(this.context, key, value, options);
   }
 
   /**
@@ -436,7 +459,7 @@ export class Keyspace<T = unknown> {
    * }
    */
   lock(name: Key, options: LeaseOptions = NO_OPTIONS): Promise<Lock> {
-    return takeLock(this.#rows, name, options, this.#context);
+    return takeLock(this.context, name, options);
   }
 
   /**
@@ -447,21 +470,7 @@ export class Keyspace<T = unknown> {
    * await lock?.release();
    */
   tryLock(name: Key, options: LeaseOptions = NO_OPTIONS): Promise<Lock | null> {
-    return tryLock(this.#rows, name, options, this.#context);
-  }
-
-  /** What leases and locks are written to: text, acknowledged at quorum, whatever this keyspace has (lock.ts). */
-  get #rows(): Keyspace<string> {
-    return new Keyspace({ ...this.#context, codec: 'string', ack: 'quorum', cache: null });
-  }
-
-  /**
-   * What its operations have in common.
-   *
-   * @internal For `ringkeep/level`, which reads pages of its own.
-   */
-  get context(): KeyspaceContext {
-    return this.#context;
+    return tryLock(this.context, name, options);
   }
 
   /**
@@ -470,13 +479,9 @@ export class Keyspace<T = unknown> {
    * @internal For `ringkeep import`.
    */
   putEncoded(key: Key, value: Uint8Array, codec: number, options: PutOptions = NO_OPTIONS): Promise<Receipt> {
-    try {
-      if (!Number.isInteger(codec) || codec < 0 || codec > CODEC_TAG_MAX) {
-        throw new RingkeepError('INVALID_ARGUMENT', `codec tags are from 0 to ${CODEC_TAG_MAX}`);
-      }
-      return this.#write(this.#specs.encoded(key, Uint8Array.prototype.slice.call(value), codec, options));
-    } catch (error) {
-      return refused(error);
-    }
+    return write(this.context, (defaults) => {
+      if (!isIntegerIn(codec, 0, CODEC_TAG_MAX)) throw invalid(`codec tags are from 0 to ${CODEC_TAG_MAX}`);
+      return putSpec(defaults, key, detached(value), codec, options);
+    });
   }
 }

@@ -11,19 +11,35 @@ import {
   type BatchItem,
   batchBytes,
   dependsOnValue,
-  type PutOperation,
+  type Reply,
   type Receipt as WireReceipt,
 } from '../../wire/protocol/index.ts';
-import type { Key } from '../features/context.ts';
+import { CODEC_TAGS, encodeKey, encodeValue, type Key } from './codec.ts';
+import { FENCE_CHECKS, type Fence, fenceChecks, isFencedOff } from './fence.ts';
+import { invalid } from './invalid.ts';
+import { type Answered, type OperationSpec, unexpected } from './operation-spec.ts';
 import {
+  CONDITION_NAMES,
   type ConditionalOptions,
-  checkCondition,
-  checkDelta,
-  checkNames,
-  checkTtl,
-  encodeKey,
+  type FencedOptions,
+  NO_OPTIONS,
+  OPTION_NAMES,
 } from './options.ts';
 import type { Receipt } from './results.ts';
+import {
+  ackName,
+  asReceipt,
+  type CallDefaults,
+  callSpec,
+  checkAck,
+  checkCondition,
+  checkDelta,
+  checkIdempotencyKey,
+  checkNames,
+  checkSize,
+  checkTtl,
+  refuseLeaderAck,
+} from './specs.ts';
 
 /** What one operation of a batch depends on; one condition at most. */
 export type BatchConditions = Pick<ConditionalOptions, 'ifAbsent' | 'ifExists' | 'ifVersion'>;
@@ -67,7 +83,6 @@ export interface BatchReceipt extends Receipt {
   readonly results: readonly BatchItemResult[];
 }
 
-const CONDITION_NAMES = ['ifAbsent', 'ifExists', 'ifVersion'];
 const NAMES: Readonly<Record<BatchItem['operation'], ReadonlySet<string>>> = {
   put: new Set(['type', 'key', 'value', 'ttlMs', ...CONDITION_NAMES]),
   delete: new Set(['type', 'key', ...CONDITION_NAMES]),
@@ -75,18 +90,31 @@ const NAMES: Readonly<Record<BatchItem['operation'], ReadonlySet<string>>> = {
   check: new Set(['type', 'key', ...CONDITION_NAMES]),
 };
 
-function invalid(text: string): RingkeepError {
-  return new RingkeepError('INVALID_ARGUMENT', text);
+/**
+ * Returns the spec of a batch.
+ * @throws RingkeepError CROSS_PARTITION, BATCH_TOO_LARGE, or as for the write of one key
+ */
+export function batchSpec(
+  defaults: CallDefaults,
+  operations: Iterable<BatchOperation>,
+  options: FencedOptions = NO_OPTIONS,
+): OperationSpec<BatchReceipt> {
+  checkNames('batch', options, OPTION_NAMES.batch);
+  if (operations === null || typeof operations !== 'object' || !(Symbol.iterator in operations))
+    throw invalid('batch takes a list of operations');
+  const batch = encodeItems(defaults, operations, options.ifFence);
+  const idempotencyKey = checkIdempotencyKey(options.idempotencyKey);
+  const ack = checkAck(options.ack, defaults.ack);
+  if (idempotencyKey.length > 0 || batch.some(dependsOnValue)) refuseLeaderAck(ack);
+  const resultOf = options.ifFence === undefined ? asBatchReceipt : asFencedReceipt;
+  const spec = callSpec(defaults, 'batch', resultOf, batch[0]!.key, options);
+  return Object.assign(spec, { ack: ackName(ack), batch, idempotencyKey });
 }
 
-/**
- * Returns a batch as it is sent. `encode` makes the bytes of a value; `checksOf` what the batch depends on besides, by its first key.
- * @throws RingkeepError INVALID_ARGUMENT, CROSS_PARTITION, BATCH_TOO_LARGE, or what `encode` or `checksOf` throws
- */
-export function batchItems<T>(
-  operations: Iterable<BatchOperation<T>>,
-  encode: (value: T) => Pick<PutOperation, 'value' | 'codec'>,
-  checksOf: (key: Uint8Array) => readonly BatchItem[] = () => [],
+function encodeItems(
+  defaults: CallDefaults,
+  operations: Iterable<BatchOperation>,
+  fence?: Fence,
 ): BatchItem[] {
   const items: BatchItem[] = [];
   let bytes = 0;
@@ -96,10 +124,10 @@ export function batchItems<T>(
     const limits = `${BATCH_OPERATIONS_MAX} operations, and ${BATCH_BYTES_MAX} bytes of keys and values`;
     throw new RingkeepError('BATCH_TOO_LARGE', `a batch has at most ${limits}`);
   };
-  for (const operation of operations) add(itemOf(operation, items.length, encode));
+  for (const operation of operations) add(itemOf(defaults, operation, items.length));
   const [first] = items;
   if (first === undefined) throw invalid('a batch has at least one operation');
-  for (const check of checksOf(first.key)) add(check);
+  if (fence !== undefined) for (const check of fenceChecks(fence, defaults.name, first.key)) add(check);
   checkKeys(items, first.key);
   if (items.filter(dependsOnValue).length > BATCH_DEPENDING_MAX) {
     const text = `at most ${BATCH_DEPENDING_MAX} operations of a batch may be increments or have conditions`;
@@ -108,11 +136,7 @@ export function batchItems<T>(
   return items;
 }
 
-function itemOf<T>(
-  operation: BatchOperation<T>,
-  at: number,
-  encode: (value: T) => Pick<PutOperation, 'value' | 'codec'>,
-): BatchItem {
+function itemOf(defaults: CallDefaults, operation: BatchOperation, at: number): BatchItem {
   const type: unknown = operation?.type;
   if (typeof type !== 'string' || !Object.hasOwn(NAMES, type)) {
     throw invalid(`operation ${at} of the batch: type must be put, delete, increment or check`);
@@ -125,7 +149,8 @@ function itemOf<T>(
   }
   const condition = checkCondition(operation);
   if (operation.type === 'put') {
-    const put = { ...encode(operation.value), ttlMs: checkTtl(operation.ttlMs) };
+    const value = checkSize(defaults, encodeValue(defaults.codec, operation.value));
+    const put = { value, codec: CODEC_TAGS[defaults.codec], ttlMs: checkTtl(operation.ttlMs) };
     return { key, condition, operation: 'put', put };
   }
   if (operation.type === 'delete') return { key, condition, operation: 'delete', delete: {} };
@@ -146,12 +171,21 @@ function checkKeys(items: readonly BatchItem[], first: Uint8Array): void {
   if (names.size < items.length) throw invalid('a key stands twice in the batch');
 }
 
-/**
- * Returns one result per operation; a batch that depends on nothing has none in its receipt. Null: these are not the results of this
- * batch.
- */
-export function batchResults(items: readonly BatchItem[], receipt: WireReceipt): BatchItemResult[] | null {
-  if (receipt.items.length > 0 && receipt.items.length !== items.length) return null;
+/** Reads the answer to a batch. */
+export function asBatchReceipt(reply: Reply, operation: Answered): BatchReceipt {
+  const items = operation.spec.batch!;
+  const told = reply.receipt;
+  if (!told || (told.items.length > 0 && told.items.length !== items.length)) unexpected(reply, operation);
+  return { ...asReceipt(reply, operation), results: batchResults(items, told) };
+}
+
+function asFencedReceipt(reply: Reply, operation: Answered): BatchReceipt {
+  const { results, ...receipt } = asBatchReceipt(reply, operation);
+  return { ...receipt, fenced: isFencedOff(reply, operation), results: results.slice(0, -FENCE_CHECKS) };
+}
+
+/** Returns one result per operation; a batch that depends on nothing has none in its receipt. */
+function batchResults(items: readonly BatchItem[], receipt: WireReceipt): BatchItemResult[] {
   return items.map(({ operation }, at) => {
     const told = receipt.items[at];
     const version = told?.version ?? (operation === 'delete' ? 0 : receipt.version);

@@ -1,5 +1,5 @@
 /**
- * Values to bytes and back. The servers keep a value as opaque bytes plus the tag of the codec that made
+ * Keys and values to bytes and back. The servers keep a value as opaque bytes plus the tag of the codec that made
  * them; a value is read by its stored tag, whatever codec the reader prefers. Tags are part of the wire
  * contract:
  *
@@ -19,8 +19,13 @@
 import { isUint8Array } from 'node:util/types';
 import { Packr } from 'msgpackr';
 import { assert, RingkeepError } from '../../common/errors.ts';
+import { KEY_BYTES_MAX, KEY_BYTES_MIN } from '../../common/limits.ts';
 import { CODEC_COUNTER, narrow, parseCounter } from '../../common/text.ts';
+import { invalid } from './invalid.ts';
 import { copyBytes, inOwnRealm, isBytesOrDate, isForeign, isPlain } from './realms.ts';
+
+/** A key as its caller writes it; text is UTF-8. */
+export type Key = string | Uint8Array;
 
 /** Codecs by name. `msgpack` is the default. */
 export type CodecName = 'msgpack' | 'json' | 'string' | 'bytes';
@@ -29,9 +34,6 @@ export type CodecName = 'msgpack' | 'json' | 'string' | 'bytes';
 export const CODEC_TAGS: Readonly<Record<CodecName, number>> = { bytes: 1, string: 2, json: 3, msgpack: 4 };
 
 const UNTAGGED = 0;
-
-/** With the u flag, only surrogates without their partner match; UTF-8 has no form for them. */
-const LONE_SURROGATE = /\p{Surrogate}/u;
 
 // Without these options msgpackr writes a private record extension, decoded binaries alias their input, and a property
 // `toJSON` is called. Typed as `object`, since the package's types do not know `auto`: numbers while they are exact,
@@ -58,13 +60,34 @@ export class JsonText {
   }
 }
 
+/** Returns a copy of bytes that are a view of something larger, such as a message, which would be kept with them. */
+export function detached(bytes: Uint8Array): Uint8Array {
+  return Uint8Array.prototype.slice.call(bytes);
+}
+
 /** Returns whether `name` is a codec. */
 export function isCodecName(name: unknown): name is CodecName {
   return typeof name === 'string' && Object.hasOwn(CODEC_TAGS, name);
 }
 
 function unencodable(codec: CodecName, why: string, cause?: unknown): RingkeepError {
-  return new RingkeepError('INVALID_ARGUMENT', `codec ${codec}: ${why}`, 'not_applied', { cause });
+  return invalid(`codec ${codec}: ${why}`, cause);
+}
+
+/** Returns the bytes of a key, a copy if it was given as bytes. */
+export function encodeKey(key: Key): Uint8Array {
+  let bytes: Uint8Array;
+  if (typeof key === 'string') {
+    // UTF-8 has no form for these: different keys would become the same one.
+    if (!isWellFormed(key)) throw invalid('the key is not well-formed text');
+    bytes = Buffer.from(key, 'utf8');
+  } else if (isUint8Array(key)) bytes = copyBytes(key);
+  else throw invalid('a key must be a string or a Uint8Array');
+  if (bytes.length < KEY_BYTES_MIN || bytes.length > KEY_BYTES_MAX) {
+    const text = `the key has ${bytes.length} bytes; ${KEY_BYTES_MIN} to ${KEY_BYTES_MAX} are allowed`;
+    throw new RingkeepError('KEY_TOO_LARGE', text);
+  }
+  return bytes;
 }
 
 /**
@@ -82,7 +105,7 @@ export function encodeValue(codec: CodecName, value: unknown): Uint8Array {
       return copyBytes(value);
     case 'string':
       if (typeof value !== 'string') throw unencodable(codec, 'the value is not a string');
-      if (LONE_SURROGATE.test(value)) throw unencodable(codec, 'the value is not well-formed text');
+      if (!isWellFormed(value)) throw unencodable(codec, 'the value is not well-formed text');
       return Buffer.from(value, 'utf8');
     case 'json':
     case 'msgpack':
@@ -96,8 +119,8 @@ interface Offence {
   readonly path: string;
 }
 
-/** Known to Node 20 and not yet to the language version that is compiled for; far cheaper than a regular expression. */
-function isWellFormed(text: string): boolean {
+/** Whether UTF-8 has a form for `text`. Known to Node 20, not yet to the language version that is compiled for; far cheaper than a pattern. */
+export function isWellFormed(text: string): boolean {
   return (text as string & { isWellFormed(): boolean }).isWellFormed();
 }
 
@@ -192,7 +215,7 @@ export function decodeValue(tag: number, bytes: Uint8Array): unknown {
     switch (tag) {
       case UNTAGGED:
       case CODEC_TAGS.bytes:
-        return Uint8Array.prototype.slice.call(bytes);
+        return detached(bytes);
       case CODEC_TAGS.string:
         return utf8.decode(bytes);
       case CODEC_COUNTER:
@@ -203,12 +226,27 @@ export function decodeValue(tag: number, bytes: Uint8Array): unknown {
         return packr.unpack(bytes) as unknown;
     }
   } catch (cause) {
-    throw new RingkeepError('INVALID_ARGUMENT', `the stored value is not codec ${tag}`, 'not_applied', {
-      cause,
-    });
+    throw invalid(`the stored value is not codec ${tag}`, cause);
   }
-  throw new RingkeepError(
-    'INVALID_ARGUMENT',
-    `the value was stored with codec ${tag}, which is not known here`,
-  );
+  throw invalid(`the value was stored with codec ${tag}, which is not known here`);
+}
+
+/** As `decodeValue`, but returns the bytes of what it cannot decode: a watch or a history must not end at such a value. */
+export function decodedOrBytes(tag: number, bytes: Uint8Array): unknown {
+  try {
+    return decodeValue(tag, bytes);
+  } catch (error) {
+    if (!(error instanceof RingkeepError)) throw error;
+    return bytes;
+  }
+}
+
+/** Returns the parts of a token of a session or a watch, which is base64url of a msgpack array; none if it is no such thing. */
+export function tokenParts(token: string): unknown[] {
+  try {
+    const parts = decodeValue(CODEC_TAGS.msgpack, Buffer.from(token, 'base64url'));
+    return Array.isArray(parts) ? parts : [];
+  } catch {
+    return [];
+  }
 }

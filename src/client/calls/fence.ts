@@ -5,14 +5,14 @@
  * lock is still held. Who takes, renews and releases locks is lock.ts.
  * INVARIANT: the last two items of a fenced batch are the checks, and callers are told nothing of them but `fenced`.
  */
+
 import { RingkeepError } from '../../common/errors.ts';
 import { hashTag } from '../../common/hash.ts';
 import { keyText } from '../../common/text.ts';
-import type { BatchItem, Receipt as WireReceipt } from '../../wire/protocol/index.ts';
-import { type BatchReceipt, batchResults } from './batch.ts';
-import type { Key } from '../features/context.ts';
-import type { OperationSpec } from '../engine/operation.ts';
-import { encodeKey } from './options.ts';
+import type { BatchItem, Condition, Reply } from '../../wire/protocol/index.ts';
+import { encodeKey, type Key } from './codec.ts';
+import { invalid } from './invalid.ts';
+import { type Answered, type OperationSpec, type ResultOf, unexpected } from './operation-spec.ts';
 import type { CounterReceipt, Receipt } from './results.ts';
 
 /** What writes are made to depend on, as `ifFence`. Plain data: it can be handed to other processes. */
@@ -28,18 +28,15 @@ export interface Fence {
   readonly token: number;
 }
 
+/** Items that a fence adds to a batch. */
+export const FENCE_CHECKS = 2;
+
 /** Keys of the rows of a lock. */
 export interface LockKeys {
   /** Is there while the lock is held. */
   readonly lease: Uint8Array;
   /** Has the fencing token as its version. */
   readonly fence: Uint8Array;
-}
-
-const CHECKS = 2;
-
-function invalid(text: string): RingkeepError {
-  return new RingkeepError('INVALID_ARGUMENT', text);
 }
 
 /**
@@ -73,27 +70,22 @@ export function fenceChecks(fence: Fence, keyspace: string, key: Uint8Array): Ba
     const text = `the lock guards keys with the hash tag {${tag}}, which ${keyText(key)} has not; write the same {tag} into the key and the name of the lock`;
     throw new RingkeepError('CROSS_PARTITION', text);
   }
-  return [
-    {
-      key: keys.lease,
-      condition: { kind: 'CONDITION_EXISTS', version: 0 },
-      operation: 'check',
-      check: {},
-    },
-    {
-      key: keys.fence,
-      condition: { kind: 'CONDITION_VERSION', version: token },
-      operation: 'check',
-      check: {},
-    },
-  ];
+  return [check(keys.lease, 'CONDITION_EXISTS', 0), check(keys.fence, 'CONDITION_VERSION', token)];
+}
+
+function check(key: Uint8Array, kind: Condition['kind'], version: number): BatchItem {
+  return { key, condition: { kind, version }, operation: 'check', check: {} };
 }
 
 /**
- * Makes the write of one key depend on a fence.
+ * Makes the write of one key depend on a fence. `receiptOf` reads the answer to the batch that it becomes.
  * @throws RingkeepError as `fenceChecks`
  */
-export function fencedWrite(spec: OperationSpec, fence: Fence): OperationSpec {
+export function fencedWrite(
+  spec: OperationSpec,
+  fence: Fence,
+  receiptOf: ResultOf<Receipt>,
+): OperationSpec<Receipt> {
   const { key, condition, put, delta, ttlMs } = spec;
   if (spec.unread)
     throw invalid('add takes no ifFence, since any part of a counter may take it; increment does');
@@ -104,25 +96,21 @@ export function fencedWrite(spec: OperationSpec, fence: Fence): OperationSpec {
         ? { key, condition, operation: 'delete', delete: {} }
         : { key, condition, operation: 'put', put };
   const batch = [item, ...fenceChecks(fence, spec.keyspace, key)];
-  return { ...spec, kind: 'batch', condition: null, put: null, delta: 0, ttlMs: 0, batch, isFenced: true };
+  const resultOf: ResultOf<Receipt | CounterReceipt> = (reply, operation) => {
+    const receipt = receiptOf(reply, operation);
+    const fenced = isFencedOff(reply, operation);
+    const { version, counter } = reply.receipt!.items[0]!;
+    const one = { ...receipt, version: receipt.applied ? receipt.version : version, fenced };
+    if (spec.kind !== 'increment') return one;
+    if (!receipt.applied) return { ...one, value: Number.NaN, exact: 0n };
+    return { ...one, value: Number(counter), exact: BigInt(counter) };
+  };
+  return { ...spec, kind: 'batch', resultOf, condition: null, put: null, delta: 0, ttlMs: 0, batch };
 }
 
-/**
- * Returns what the caller of a fenced write is told; `receipt` is what it would be told of the batch that this has become. Null: that is no
- * answer to this write.
- */
-export function fencedReceipt(
-  { shape, batch }: OperationSpec,
-  receipt: Receipt,
-  told: WireReceipt,
-): Receipt | CounterReceipt | BatchReceipt | null {
-  if (batch === null || told.items.length !== batch.length) return null;
-  const own = batch.length - CHECKS;
-  const fenced = told.items.slice(own).some(({ conditionFailed }) => conditionFailed);
-  const results = batchResults(batch.slice(0, own), { ...told, items: told.items.slice(0, own) });
-  if (results === null) return null;
-  if (shape === 'batch') return { ...receipt, fenced, results };
-  const { version, value, exact } = results[0]!;
-  const one = { ...receipt, version: receipt.applied ? receipt.version : version, fenced };
-  return shape === 'receipt' ? one : { ...one, value: value ?? Number.NaN, exact: exact ?? 0n };
+/** Reads from the answer to a fenced batch whether the lock was not held any more. */
+export function isFencedOff(reply: Reply, operation: Answered): boolean {
+  const items = reply.receipt?.items ?? [];
+  if (items.length !== operation.spec.batch?.length) unexpected(reply, operation);
+  return items.slice(-FENCE_CHECKS).some(({ conditionFailed }) => conditionFailed);
 }

@@ -1,4 +1,4 @@
-/** What operations resolve with, as callers see it; how it is made of answers is operation.ts. */
+/** What operations resolve with, as callers see it. The `resultOf` of their specs makes it of an answer. */
 import type { Value as WireValue } from '../../wire/protocol/index.ts';
 
 /** What a write returns that ended well. */
@@ -83,10 +83,4 @@ export interface ScanPage {
   readonly count: number;
   /** Of the page that has opened a read view: its id. */
   readonly view: string;
-}
-
-/** Where a hot key is, and where it has copies. */
-export interface SaltedIn {
-  readonly home: number;
-  readonly partitions: readonly number[];
 }

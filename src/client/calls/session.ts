@@ -4,11 +4,11 @@
  * INVARIANT: `index` and the marks only grow, until a loss was told; a mark goes only when a state that holds it was seen.
  */
 import { pack } from 'msgpackr';
-import { RingkeepError } from '../../common/errors.ts';
 import { isCount } from '../../common/json-shape.ts';
 import { PARTITIONS_MAX, SESSION_MARKS_MAX } from '../../common/limits.ts';
 import type { GetOperation, Receipt, SessionMark, Value } from '../../wire/protocol/index.ts';
-import { CODEC_TAGS, decodeValue } from './codec.ts';
+import { tokenParts } from './codec.ts';
+import { invalid } from './invalid.ts';
 
 /** Of one partition. */
 interface Seen {
@@ -139,15 +139,8 @@ function isRow(row: unknown): row is TokenRow {
 }
 
 function readToken(token: string): TokenRow[] {
-  let parts: unknown;
-  try {
-    parts = decodeValue(CODEC_TAGS.msgpack, Buffer.from(token, 'base64url'));
-  } catch {
-    parts = null;
-  }
-  if (Array.isArray(parts) && parts[0] === TOKEN_VERSION && Array.isArray(parts[1])) {
-    const rows: unknown[] = parts[1];
-    if (rows.length <= PARTITIONS_MAX && rows.every(isRow)) return rows;
-  }
-  throw new RingkeepError('INVALID_ARGUMENT', 'this is not the token of a session');
+  const [version, rows] = tokenParts(token);
+  if (version === TOKEN_VERSION && Array.isArray(rows) && rows.length <= PARTITIONS_MAX && rows.every(isRow))
+    return rows;
+  throw invalid('this is not the token of a session');
 }

@@ -1,6 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
-import { checkKeyspaceName, checkSignal, encodeKey } from './options.ts';
+import { encodeKey } from './codec.ts';
+import { checkKeyspaceName, checkSignal } from './specs.ts';
 
 describe('names and keys', () => {
   it('are refused when they hold a lone surrogate, for all of those would become the same bytes', () => {

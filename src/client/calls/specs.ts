@@ -1,214 +1,336 @@
 /**
- * From the calls on a keyspace to what the engine is given: arguments checked, keys and values encoded. It sends nothing. Everything
- * here throws RingkeepError with outcome `not_applied`.
+ * Turns a call on one key into the spec of its operation: arguments checked, key and value encoded, and the function that reads its answer.
+ * Batches, scans and the other calls build theirs with the same checks. A new option or condition of a write begins here and in options.ts.
+ * INVARIANT: nothing is sent from here, so a check throws RingkeepError with outcome `not_applied`.
  */
-
+import { setMaxListeners } from 'node:events';
+import { isUint8Array } from 'node:util/types';
 import { NO_BYTES } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { type Condition, dependsOnValue } from '../../wire/protocol/index.ts';
-import { type BatchOperation, batchItems } from './batch.ts';
-import { CODEC_TAGS, encodeValue } from './codec.ts';
-import { fenceChecks, fencedWrite } from './fence.ts';
-import type { Key, KeyspaceContext } from '../features/context.ts';
-import { DEFAULT_READ, NO_WRITE, type OperationSpec, type Shape } from '../engine/operation.ts';
 import {
+  IDEMPOTENCY_KEY_BYTES_MAX,
+  KEYSPACE_BYTES_MAX,
+  REQUEST_TIMEOUT_MS_MAX,
+  STALENESS_MS_MAX,
+  TTL_MS_MAX,
+} from '../../common/limits.ts';
+import { isInt64 } from '../../common/text.ts';
+import type { AckName, Condition, ReadLevelName, Reply } from '../../wire/protocol/index.ts';
+import { type CodecName, decodeValue, detached, encodeKey, isWellFormed, type Key } from './codec.ts';
+import { fencedWrite } from './fence.ts';
+import { invalid, isIntegerIn } from './invalid.ts';
+import { type Answered, type OperationSpec, type ResultOf, unexpected } from './operation-spec.ts';
+import {
+  ACKS,
   type Ack,
-  ackName,
-  CONDITIONAL_NAMES,
-  checkAck,
-  checkCondition,
-  checkIdempotencyKey,
-  checkNames,
-  checkRead,
-  checkSession,
-  checkSignal,
-  checkTimeout,
-  checkTtl,
-  encodeKey,
-  FENCED_NAMES,
-  type FencedOptions,
-  INCREMENT_NAMES,
-  PUT_NAMES,
+  type CallOptions,
+  type ConditionalOptions,
+  NO_OPTIONS,
+  OPTION_NAMES,
   type PutOptions,
-  READ_NAMES,
+  READS,
   type ReadOptions,
-  TOUCH_NAMES,
-  type WriteOptions,
 } from './options.ts';
+import { copyBytes } from './realms.ts';
+import type { CounterReceipt, Entry, Receipt, StoredEntry } from './results.ts';
+import { Session } from './session.ts';
 
-/** What a call has that names no options. */
-export const NO_OPTIONS: WriteOptions = {};
+/** What the calls on one keyspace go by unless they say otherwise. */
+export interface CallDefaults {
+  /** Of the keyspace; empty: the default one. */
+  readonly name: string;
+  readonly codec: CodecName;
+  /** Null: the cluster's default. */
+  readonly ack: Ack | null;
+  readonly requestTimeoutMs: number;
+  /** What takes note of every answer. */
+  readonly session: Session;
+  readonly cluster: { readonly valueBytesMax: number };
+}
 
-const OPTION_NAMES = {
-  put: PUT_NAMES,
-  delete: CONDITIONAL_NAMES,
-  increment: INCREMENT_NAMES,
-  touch: TOUCH_NAMES,
-} as const;
+/** Returns a spec that asks for nothing else yet. Its maker assigns the rest: a spread costs ten times as much. */
+export function createSpec<R>(
+  kind: OperationSpec['kind'],
+  resultOf: ResultOf<R>,
+  keyspace: string,
+  key: Uint8Array,
+  deadline: number,
+): OperationSpec<R> {
+  return {
+    kind,
+    resultOf,
+    keyspace,
+    key,
+    deadline,
+    slidingMs: 0,
+    ack: 'ACK_QUORUM',
+    condition: null,
+    put: null,
+    delta: 0,
+    ttlMs: 0,
+    unread: false,
+    scan: null,
+    watch: null,
+    batch: null,
+    idempotencyKey: NO_BYTES,
+    salt: null,
+    level: 'READ_LINEARIZABLE',
+    maxStalenessMs: 0,
+    session: null,
+    signal: null,
+  };
+}
 
-/** Builds the operations of one keyspace. */
-export class Specs<T> {
-  readonly #context: KeyspaceContext;
+/** Returns a spec with the options that every call has. */
+export function callSpec<R>(
+  defaults: CallDefaults,
+  kind: OperationSpec['kind'],
+  resultOf: ResultOf<R>,
+  key: Uint8Array,
+  options: CallOptions,
+): OperationSpec<R> {
+  const spec = createSpec(
+    kind,
+    resultOf,
+    defaults.name,
+    key,
+    performance.now() + timeoutOf(defaults, options),
+  );
+  if (options.timeoutMs === undefined) spec.slidingMs = defaults.requestTimeoutMs;
+  spec.session = checkSession(options.session, defaults.session);
+  spec.signal = checkSignal(options.signal);
+  return spec;
+}
 
-  constructor(context: KeyspaceContext) {
-    this.#context = context;
+/** Returns the spec of a get. */
+export function getSpec<R>(
+  defaults: CallDefaults,
+  resultOf: ResultOf<R>,
+  key: Key,
+  options: ReadOptions,
+): OperationSpec<R> {
+  if (options !== NO_OPTIONS) checkNames('get', options, OPTION_NAMES.get);
+  const level = checkRead(options);
+  const spec = callSpec(defaults, 'get', resultOf, encodeKey(key), options);
+  spec.level = level;
+  spec.maxStalenessMs = options.maxStalenessMs ?? 0;
+  return spec;
+}
+
+/** Returns the spec of a put of bytes under the tag of their codec. */
+export function putSpec(
+  defaults: CallDefaults,
+  key: Key,
+  value: Uint8Array,
+  codec: number,
+  options: PutOptions,
+): OperationSpec<Receipt> {
+  const put = { value: checkSize(defaults, value), codec, ttlMs: checkTtl(options.ttlMs) };
+  return writeSpec(defaults, 'put', key, options, { put });
+}
+
+/** Returns the spec of a write of one key. The receipt of an increment has the counter, unless that is `unread`. */
+export function writeSpec(
+  defaults: CallDefaults,
+  kind: 'put' | 'delete' | 'increment' | 'touch',
+  key: Key,
+  options: PutOptions,
+  what: Partial<Pick<OperationSpec, 'put' | 'delta' | 'ttlMs' | 'unread'>> = {},
+): OperationSpec<Receipt> {
+  if (options !== NO_OPTIONS) checkNames(kind, options, OPTION_NAMES[kind]);
+  const condition = checkCondition(options);
+  const ack = checkAck(options.ack, defaults.ack);
+  const idempotencyKey = checkIdempotencyKey(options.idempotencyKey);
+  const { ifFence } = options;
+  const depends = condition !== null || kind === 'increment' || kind === 'touch' || ifFence !== undefined;
+  if (depends || idempotencyKey.length > 0) refuseLeaderAck(ack);
+  const resultOf = kind === 'increment' && !what.unread ? asCounter : asReceipt;
+  const spec = callSpec(defaults, kind, resultOf, encodeKey(key), options);
+  spec.ack = ackName(ack);
+  spec.condition = condition;
+  spec.idempotencyKey = idempotencyKey;
+  spec.put = what.put ?? null;
+  spec.delta = what.delta ?? 0;
+  spec.ttlMs = what.ttlMs ?? 0;
+  spec.unread = what.unread ?? false;
+  return ifFence === undefined ? spec : fencedWrite(spec, ifFence, asReceipt);
+}
+
+// ------------------------------------------------------------ their answers
+
+/** Reads the answer to a write. */
+export function asReceipt(reply: Reply, operation: Answered): Receipt {
+  const told = reply.receipt ?? unexpected(reply, operation);
+  const { partition, epoch, durability, duplicate, repeated } = told;
+  const version = operation.saltSet > 0 ? 0 : told.version;
+  return { applied: !told.conditionFailed, partition, epoch, version, durability, duplicate, repeated };
+}
+
+function asCounter(reply: Reply, operation: Answered): CounterReceipt {
+  const { counter } = reply.receipt ?? unexpected(reply, operation);
+  return { ...asReceipt(reply, operation), value: Number(counter), exact: BigInt(counter) };
+}
+
+/** Reads the answer to a get: the decoded value. */
+export function asValue<T>(reply: Reply, operation: Answered): T | undefined {
+  const { found, codec, value } = reply.value ?? unexpected(reply, operation);
+  return found ? (decodeValue(codec, value) as T) : undefined;
+}
+
+/** Reads the answer to a get: the decoded value with its version. */
+export function asEntry<T>(reply: Reply, operation: Answered): Entry<T> | undefined {
+  return decodeEntry(reply.value ?? unexpected(reply, operation), operation.spec.level);
+}
+
+/** Reads the answer to a get: the bytes as they are stored. */
+export function asStored(reply: Reply, operation: Answered): StoredEntry {
+  const stored = reply.value ?? unexpected(reply, operation);
+  return { ...stored, value: detached(stored.value) };
+}
+
+/** Returns what a get at `level` shows of a stored entry. */
+export function decodeEntry<T>(stored: StoredEntry, level: ReadLevelName): Entry<T> | undefined {
+  const { found, version, epoch, partition, expiresAt } = stored;
+  if (!found) return undefined;
+  const value = decodeValue(stored.codec, stored.value) as T;
+  const stalenessMs = level === 'READ_STALE' ? stored.stalenessMs : null;
+  return { value, version, epoch, partition, expiresAt: expiresAt || null, stalenessMs };
+}
+
+// ------------------------------------------------------------ their arguments
+
+/** Refuses options that are no object or have other names than `names`. */
+export function checkNames(what: string, options: unknown, names: ReadonlySet<string>): void {
+  if (options === null || typeof options !== 'object')
+    throw invalid(`${what}: the options must be an object`);
+  for (const name of Object.keys(options)) {
+    if (!names.has(name)) throw invalid(`${what}: there is no option "${name}"`);
   }
+}
 
-  /** A put of a value by the keyspace's codec. */
-  put(key: Key, value: T, options: PutOptions): OperationSpec {
-    const { codec } = this.#context;
-    return this.encoded(key, encodeValue(codec, value), CODEC_TAGS[codec], options);
+/** Returns a number in `[min, max]`, or the fallback if none is given. */
+export function checkNumber(
+  name: string,
+  value: number | undefined,
+  fallback: number,
+  min: number,
+  max: number,
+): number {
+  if (value === undefined) return fallback;
+  if (typeof value !== 'number' || !(value >= min && value <= max)) {
+    throw invalid(`${name} must be a number from ${min} to ${max}`);
   }
+  return value;
+}
 
-  /** A batch. */
-  batch(operations: Iterable<BatchOperation<T>>, options: FencedOptions): OperationSpec {
-    checkNames('batch', options, FENCED_NAMES);
-    if (operations === null || typeof operations !== 'object' || !(Symbol.iterator in operations)) {
-      throw new RingkeepError('INVALID_ARGUMENT', 'batch takes a list of operations');
-    }
-    const { codec } = this.#context;
-    const encode = (value: T) => ({
-      value: this.#sized(encodeValue(codec, value)),
-      codec: CODEC_TAGS[codec],
-    });
-    const { ifFence } = options;
-    const { name } = this.#context;
-    const checksOf = (key: Uint8Array) => (ifFence === undefined ? [] : fenceChecks(ifFence, name, key));
-    const batch = batchItems(operations, encode, checksOf);
-    const idempotencyKey = checkIdempotencyKey(options.idempotencyKey);
-    const ack = checkAck(options.ack, this.#context.ack);
-    if (idempotencyKey.length > 0 || batch.some(dependsOnValue)) this.refuseEarly(ack);
-    return {
-      kind: 'batch',
-      shape: 'batch',
-      keyspace: name,
-      key: batch[0]!.key,
-      deadline: this.deadline(options),
-      patienceMs: this.#patienceMs(options),
-      ...NO_WRITE,
-      ack: ackName(ack),
-      batch,
-      isFenced: ifFence !== undefined,
-      idempotencyKey,
-      scan: null,
-      watch: null,
-      ...DEFAULT_READ,
-      session: checkSession(options.session, this.#context.session),
-      signal: checkSignal(options.signal),
-    };
-  }
+/** Returns the time of a call, ms. */
+export function timeoutOf(defaults: Pick<CallDefaults, 'requestTimeoutMs'>, options: CallOptions): number {
+  return checkNumber('timeoutMs', options.timeoutMs, defaults.requestTimeoutMs, 1, REQUEST_TIMEOUT_MS_MAX);
+}
 
-  /** Returns the bytes of a value unless they are too many. */
-  #sized(value: Uint8Array): Uint8Array {
-    const { valueBytesMax } = this.#context.engine.cluster;
-    if (value.length <= valueBytesMax) return value;
-    const text = `the value has ${value.length} bytes; at most ${valueBytesMax}`;
-    throw new RingkeepError('VALUE_TOO_LARGE', text);
+/** Checks the name of a keyspace: 1 to KEYSPACE_BYTES_MAX bytes of UTF-8. */
+export function checkKeyspaceName(name: unknown): asserts name is string {
+  if (typeof name !== 'string') throw invalid('the name of a keyspace must be a string');
+  if (!isWellFormed(name)) throw invalid('the name of a keyspace is not well-formed text');
+  const length = Buffer.byteLength(name, 'utf8');
+  if (length < 1 || length > KEYSPACE_BYTES_MAX) {
+    throw invalid(`the name of a keyspace has ${length} bytes; 1 to ${KEYSPACE_BYTES_MAX} are allowed`);
   }
+}
 
-  /** A put of bytes under the tag of their codec. */
-  encoded(key: Key, bytes: Uint8Array, codec: number, options: PutOptions): OperationSpec {
-    const value = this.#sized(bytes);
-    const put = { value, codec, ttlMs: checkTtl(options.ttlMs) };
-    return this.write('put', 'receipt', key, options, { put });
-  }
+/** Returns the acknowledgement level, or the fallback if none is given; null is the cluster's default. */
+export function checkAck(ack: Ack | undefined, fallback: Ack | null): Ack | null {
+  if (ack === undefined) return fallback;
+  if (typeof ack !== 'string' || !Object.hasOwn(ACKS, ack))
+    throw invalid('ack must be leader, quorum or all');
+  return ack;
+}
 
-  /** A write of one key. */
-  write(
-    kind: 'put' | 'delete' | 'increment' | 'touch',
-    shape: Shape,
-    key: Key,
-    options: PutOptions,
-    what: Partial<Pick<OperationSpec, 'put' | 'delta' | 'ttlMs' | 'unread'>>,
-  ): OperationSpec {
-    let condition: Condition | null = null;
-    if (options !== NO_OPTIONS) {
-      checkNames(kind, options, OPTION_NAMES[kind]);
-      condition = checkCondition(options);
-    }
-    const { name } = this.#context;
-    const ack = checkAck(options.ack, this.#context.ack);
-    const idempotencyKey = checkIdempotencyKey(options.idempotencyKey);
-    const { ifFence } = options;
-    const depends = condition !== null || kind === 'increment' || kind === 'touch' || ifFence !== undefined;
-    if (depends || idempotencyKey.length > 0) this.refuseEarly(ack);
-    const spec: OperationSpec = {
-      kind,
-      shape,
-      keyspace: name,
-      key: encodeKey(key),
-      deadline: this.deadline(options),
-      patienceMs: this.#patienceMs(options),
-      ack: ackName(ack),
-      condition,
-      put: what.put ?? null,
-      delta: what.delta ?? 0,
-      ttlMs: what.ttlMs ?? 0,
-      unread: what.unread ?? false,
-      batch: null,
-      isFenced: false,
-      idempotencyKey,
-      copies: 0,
-      counter: false,
-      scan: null,
-      watch: null,
-      level: DEFAULT_READ.level,
-      maxStalenessMs: DEFAULT_READ.maxStalenessMs,
-      session: checkSession(options.session, this.#context.session),
-      signal: checkSignal(options.signal),
-    };
-    return ifFence === undefined ? spec : fencedWrite(spec, ifFence);
-  }
+/** Returns the wire name of an acknowledgement level; null is the default. */
+export function ackName(ack: Ack | null): AckName {
+  return ack === null ? 'ACK_DEFAULT' : ACKS[ack];
+}
 
-  /** Refuses an acknowledgement by the leader alone: the result of a write that is not blind is known when it is committed. */
-  refuseEarly(ack: Ack | null): void {
-    if (ack !== 'leader') return;
-    const text =
-      'a write that depends on what is there is acknowledged at quorum or all, when its result is known';
-    throw new RingkeepError('CONDITION_UNSUPPORTED', text);
-  }
+/** Returns the level that a read asks for. */
+function checkRead({ read, maxStalenessMs }: ReadOptions): ReadLevelName {
+  if (read !== undefined && (typeof read !== 'string' || !Object.hasOwn(READS, read)))
+    throw invalid('read must be linearizable, quorum, session or stale');
+  if (maxStalenessMs === undefined) return READS[read ?? 'linearizable'];
+  if (read !== 'stale') throw invalid('maxStalenessMs goes with read: stale');
+  if (isIntegerIn(maxStalenessMs, 1, STALENESS_MS_MAX)) return READS.stale;
+  throw invalid(`maxStalenessMs must be a whole number of ms, from 1 to ${STALENESS_MS_MAX}`);
+}
 
-  /** A get. */
-  read(key: Key, shape: Shape, options: ReadOptions): OperationSpec {
-    let read: Pick<OperationSpec, 'level' | 'maxStalenessMs'> = DEFAULT_READ;
-    if (options !== NO_OPTIONS) {
-      checkNames('get', options, READ_NAMES);
-      read = checkRead(options);
-    }
-    // One plain literal, here and for writes: a spread costs ten times as much.
-    return {
-      kind: 'get',
-      shape,
-      keyspace: this.#context.name,
-      key: encodeKey(key),
-      deadline: this.deadline(options),
-      patienceMs: this.#patienceMs(options),
-      ack: 'ACK_QUORUM',
-      condition: null,
-      put: null,
-      delta: 0,
-      ttlMs: 0,
-      unread: false,
-      batch: null,
-      isFenced: false,
-      idempotencyKey: NO_BYTES,
-      copies: 0,
-      counter: false,
-      scan: null,
-      watch: null,
-      level: read.level,
-      maxStalenessMs: read.maxStalenessMs,
-      session: checkSession(options.session, this.#context.session),
-      signal: checkSignal(options.signal),
-    };
-  }
+/** Returns the session of a call, or the fallback if none is given. */
+function checkSession(session: Session | undefined, fallback: Session): Session {
+  if (session === undefined || session instanceof Session) return session ?? fallback;
+  throw invalid('session must be what db.session() returned');
+}
 
-  /** When a call ends, on the monotonic clock, ms. */
-  deadline(options: ReadOptions): number {
-    return performance.now() + checkTimeout('timeoutMs', options.timeoutMs, this.#context.requestTimeoutMs);
-  }
+/** Returns the bytes of an idempotency key, none if there is none. */
+export function checkIdempotencyKey(key: string | Uint8Array | undefined): Uint8Array {
+  if (key === undefined) return NO_BYTES;
+  const isText = typeof key === 'string' && isWellFormed(key);
+  if (!isText && !isUint8Array(key)) throw invalid('idempotencyKey must be well-formed text or bytes');
+  const bytes = isText ? Buffer.from(key) : copyBytes(key as Uint8Array);
+  if (bytes.length >= 1 && bytes.length <= IDEMPOTENCY_KEY_BYTES_MAX) return bytes;
+  throw invalid(`idempotencyKey has 1 to ${IDEMPOTENCY_KEY_BYTES_MAX} bytes, not ${bytes.length}`);
+}
 
-  #patienceMs({ timeoutMs }: ReadOptions): number {
-    return timeoutMs === undefined ? this.#context.requestTimeoutMs : 0;
-  }
+/** Returns the signal of a call, null if it has none. */
+export function checkSignal(signal: AbortSignal | undefined): AbortSignal | null {
+  if (signal === undefined) return null;
+  if (!(signal instanceof AbortSignal)) throw invalid('signal must be an AbortSignal');
+  // One signal may end many operations at once: Node.js takes more than ten listeners for a leak, and warns.
+  setMaxListeners(0, signal);
+  return signal;
+}
+
+/** Returns what is added to a counter. */
+export function checkDelta(delta: number | bigint): number | bigint {
+  if (typeof delta === 'bigint' ? isInt64(delta) : Number.isSafeInteger(delta)) return delta;
+  throw invalid('delta must be an integer of 64 bits');
+}
+
+/** Returns a time to live in ms, 0 if there is none. */
+export function checkTtl(ttlMs: number | undefined): number {
+  if (ttlMs === undefined) return 0;
+  if (isIntegerIn(ttlMs, 1, TTL_MS_MAX)) return ttlMs;
+  throw invalid(`ttlMs must be a whole number of ms, from 1 to ${TTL_MS_MAX}`);
+}
+
+const IF_ABSENT: Condition = { kind: 'CONDITION_ABSENT', version: 0 };
+const IF_EXISTS: Condition = { kind: 'CONDITION_EXISTS', version: 0 };
+
+function isFlag(name: string, value: boolean | undefined): boolean {
+  if (value === undefined || typeof value === 'boolean') return value === true;
+  throw invalid(`${name} must be true or false`);
+}
+
+/** Returns the condition of a write, null if it has none. */
+export function checkCondition(options: ConditionalOptions): Condition | null {
+  const { ifVersion } = options;
+  const absent = isFlag('ifAbsent', options.ifAbsent);
+  const exists = isFlag('ifExists', options.ifExists);
+  const conditions = Number(absent) + Number(exists) + Number(ifVersion !== undefined);
+  if (conditions === 0) return null;
+  if (conditions > 1) throw invalid('ifAbsent, ifExists and ifVersion exclude each other');
+  if (absent) return IF_ABSENT;
+  if (exists) return IF_EXISTS;
+  if (!isIntegerIn(ifVersion!, 1)) throw invalid('ifVersion must be a version, from 1');
+  return { kind: 'CONDITION_VERSION', version: ifVersion! };
+}
+
+/** Returns the bytes of a value unless they are too many. */
+export function checkSize({ cluster: { valueBytesMax } }: CallDefaults, value: Uint8Array): Uint8Array {
+  if (value.length <= valueBytesMax) return value;
+  throw new RingkeepError('VALUE_TOO_LARGE', `the value has ${value.length} bytes; at most ${valueBytesMax}`);
+}
+
+/** Refuses an acknowledgement by the leader alone: the result of a write that is not blind is known when it is committed. */
+export function refuseLeaderAck(ack: Ack | null): void {
+  if (ack !== 'leader') return;
+  const text =
+    'a write that depends on what is there is acknowledged at quorum or all, when its result is known';
+  throw new RingkeepError('CONDITION_UNSUPPORTED', text);
 }

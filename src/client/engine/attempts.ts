@@ -7,7 +7,6 @@
 import { type ErrorCode, type ErrorDetails, RingkeepError } from '../../common/errors.ts';
 import { REQUEST_TIMEOUT_MS_MAX } from '../../common/limits.ts';
 import { describe } from '../../wire/protocol/index.ts';
-import type { Link } from './lane.ts';
 import type { Operation } from './operation.ts';
 import {
   backoffDelayMs,
@@ -67,7 +66,6 @@ export function judge(operation: Operation, error: RingkeepError, context: Attem
     } else if (error.outcome === 'applied') {
       // Asked again under the same id, the leader of the time answers it as a duplicate, once the level is reached.
       operation.maybeApplied = true;
-      operation.applied = true;
       operation.reached = error;
     } else if (error.outcome === 'unknown') {
       operation.maybeApplied = true;
@@ -78,8 +76,7 @@ export function judge(operation: Operation, error: RingkeepError, context: Attem
   // No call has the time to wait that long, and its caller should not either.
   const isFutile = (error.retryAfterMs ?? 0) > REQUEST_TIMEOUT_MS_MAX;
   if (kind === 'never' || isFutile || isLostForGood(error)) {
-    const code = operation.applied ? 'ACK_NOT_REACHED' : error.code;
-    return { kind: 'end', error: restate(operation, code, describe(error), isFutile ? null : error) };
+    return { kind: 'end', error: givenUp(operation, error.code, describe(error), isFutile ? null : error) };
   }
   if (kind === 'redirect' && context.redirect && !operation.redirected) {
     operation.redirected = true;
@@ -115,10 +112,8 @@ function answerSessionTime(operation: Operation, error: RingkeepError): Verdict 
 function answerSessionExpired(operation: Operation, error: RingkeepError): Verdict {
   // The leader may know that the write was applied once, and no longer how it ended.
   if (error.outcome !== 'not_applied') operation.maybeApplied = true;
-  const ended = operation.maybeApplied || operation.renewals >= RENEWALS_MAX;
-  if (ended) {
-    const code = operation.applied ? 'ACK_NOT_REACHED' : error.code;
-    return { kind: 'end', error: restate(operation, code, describe(error), error) };
+  if (operation.maybeApplied || operation.renewals >= RENEWALS_MAX) {
+    return { kind: 'end', error: givenUp(operation, error.code, describe(error), error) };
   }
   operation.renewals += 1;
   operation.lastError = error;
@@ -128,25 +123,9 @@ function answerSessionExpired(operation: Operation, error: RingkeepError): Verdi
 /**
  * The error of a write whose session can no longer be proven the one that an earlier attempt may have used.
  */
-export function sessionLostError(operation: Operation): RingkeepError {
+export function dedupLostError(operation: Operation): RingkeepError {
   const text = 'the deduplication session ended while an earlier attempt was unanswered';
-  const code = operation.applied ? 'ACK_NOT_REACHED' : 'SESSION_EXPIRED';
-  return restate(operation, code, text, operation.lastError);
-}
-
-/** The error of a session read whose session has been told of more early writes than it can ask for; null: it has not. */
-export function uncertainError(operation: Operation): RingkeepError | null {
-  const { level, session } = operation.spec;
-  if (level !== 'READ_SESSION' || session?.hasForgotten(operation.partition) !== true) return null;
-  const text = 'writes that were acknowledged at leader before several failovers may be lost';
-  return restate(operation, 'WRITE_LOST', text, null);
-}
-
-/** The error of an operation that the other side would take for another one, since it speaks an earlier protocol; null: it knows it. */
-export function unknownError(operation: Operation, link: Link): RingkeepError | null {
-  if (link.knows(operation)) return null;
-  const text = `${link.address} speaks an earlier protocol, which has no such ${operation.spec.kind}`;
-  return restate(operation, 'VERSION_MISMATCH', text, null);
+  return givenUp(operation, 'SESSION_EXPIRED', text, operation.lastError);
 }
 
 /**
@@ -165,13 +144,17 @@ export function deadlineError(
   // Nodes that name each other, or nobody, as the leader: for the caller, the partition cannot be reached.
   const code = last.code === 'NOT_LEADER' ? 'UNAVAILABLE' : last.code;
   const reason = MEANINGFUL.has(code) ? code : 'DEADLINE_EXCEEDED';
-  const told = operation.applied ? 'ACK_NOT_REACHED' : reason;
-  return restate(operation, told, `time ran out after ${attempts}; last: ${last.message}`, last);
+  return givenUp(operation, reason, `time ran out after ${attempts}; last: ${last.message}`, last);
 }
 
 /** The error of an operation that its caller gave up, nothing of it being in flight any more. */
 export function cancelledError(operation: Operation): RingkeepError {
   return restate(operation, 'CANCELLED', 'aborted by the caller', operation.spec.signal?.reason);
+}
+
+/** As `restate`; but whatever ends the retries of a write that is in effect, its caller is told ACK_NOT_REACHED. */
+function givenUp(operation: Operation, code: ErrorCode, text: string, cause: unknown): RingkeepError {
+  return restate(operation, operation.reached === null ? code : 'ACK_NOT_REACHED', text, cause);
 }
 
 /** What is known of a write that is in effect. */
@@ -194,11 +177,11 @@ export function restate(
   const from = cause instanceof RingkeepError ? cause : null;
   const partition = operation.partition >= 0 ? operation.partition : from?.partition;
   return new RingkeepError(code, text, outcome, {
-    ...(cause === null || cause === undefined ? {} : { cause }),
-    ...(partition === undefined ? {} : { partition }),
-    ...(from?.retryAfterMs === undefined ? {} : { retryAfterMs: from.retryAfterMs }),
-    ...(from?.leader === undefined ? {} : { leader: from.leader }),
-    ...(from?.epoch === undefined ? {} : { epoch: from.epoch }),
+    cause: cause ?? undefined,
+    partition,
+    retryAfterMs: from?.retryAfterMs,
+    leader: from?.leader,
+    epoch: from?.epoch,
     ...receiptOf(operation),
   });
 }

@@ -2,12 +2,17 @@
 import { getEventListeners } from 'node:events';
 import { describe, expect, it, vi } from 'vitest';
 import { clientFor, endOf } from '../../../test/support/client-fixtures.ts';
-import { refusal, ScriptedNetwork, ScriptedServer, StoreModel } from '../../../test/support/client-network.ts';
+import {
+  refusal,
+  ScriptedNetwork,
+  ScriptedServer,
+  StoreModel,
+} from '../../../test/support/client-network.ts';
 import { settle, useVirtualTime } from '../../../test/support/virtual-time.ts';
 import type { RingkeepError } from '../../common/errors.ts';
 import { CLIENT_AT_ONCE, REQUEST_TIMEOUT_MS } from '../../common/limits.ts';
 import type { RingkeepClient } from '../api/client.ts';
-import type { ConnectOptions } from '../calls/options.ts';
+import type { ConnectOptions } from '../api/connect-options.ts';
 
 useVirtualTime();
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { SESSION_SEQUENCES_MAX } from '../../common/limits.ts';
+import { SequenceWindows } from './dedup.ts';
 import type { Operation } from './operation.ts';
-import { SequenceWindows } from '../sequence-windows.ts';
 
 const WHOLE = Buffer.alloc(16, 7);
 

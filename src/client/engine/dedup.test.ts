@@ -1,9 +1,9 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { SESSION_SEQUENCES_MAX } from '../../common/limits.ts';
-import { PartitionSequences, type SessionPin } from './dedup.ts';
+import { type DedupPin, PartitionSequences } from './dedup.ts';
 
-function write(fields: Partial<SessionPin> = {}): SessionPin {
+function write(fields: Partial<DedupPin> = {}): DedupPin {
   return { sequence: 1, sessionTime: 0, sessionGeneration: 0, maybeApplied: false, ...fields };
 }
 

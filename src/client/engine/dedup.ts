@@ -1,7 +1,11 @@
 /**
  * Deduplication on the client's side, one `PartitionSequences` per client and partition: which sequence
  * numbers are unfinished, and which log time proves to the leader that the session may be opened. Pure.
- * INVARIANT: a sequence belongs to one write for ever; all attempts of the write carry it.
+ * Writes wait here while their partition's window is full.
+ * Writes that wait for every voter have a session of their own, under another client id: one of them can wait as
+ * long as a voter is away, and would hold back the low water, and with it everything behind, of the others. Of a write at
+ * the default level, only its answer tells which one that is, so it goes by the last answer in its keyspace.
+ * INVARIANT: a sequence belongs to one write for ever, which holds it from its admission to its end; all attempts carry it.
  * INVARIANT: every sequence below `lowWater` has ended for its caller; `next - lowWater <=
  * SESSION_SEQUENCES_MAX`, so that the server's set of seen sequences is bounded.
  * INVARIANT: the session time of a write that may have been applied is never newer than the moment at which
@@ -12,9 +16,10 @@
 import { NO_BYTES } from '../../common/bytes.ts';
 import { assert } from '../../common/errors.ts';
 import { SESSION_SEQUENCES_MAX } from '../../common/limits.ts';
+import type { AckName, Receipt } from '../../wire/protocol/index.ts';
 
 /** What a write remembers of its deduplication session between attempts. */
-export interface SessionPin {
+export interface DedupPin {
   /** Sequence, or 0 while it has none. */
   sequence: number;
   /** Log time in ms that all attempts carry, or 0 while no leader has told one. */
@@ -109,7 +114,7 @@ export class PartitionSequences {
    * Sets the session time of a write before an attempt. Returns false if no time is safe any more: the write
    * may have been applied in a session that has expired since, so that it ends as unknown.
    */
-  pin(write: SessionPin): boolean {
+  pin(write: DedupPin): boolean {
     if (write.sessionTime !== 0) return true;
     if (!write.maybeApplied) {
       write.sessionTime = this.#logTime;
@@ -117,10 +122,138 @@ export class PartitionSequences {
       return true;
     }
     // An earlier attempt without a time may have been applied, but only in a session opened with a time of
-    // its own
-    // generation, hence not before the floor.
+    // its own generation, hence not before the floor.
     if (write.sessionGeneration !== this.#generation) return false;
     write.sessionTime = this.#floor;
     return true;
+  }
+}
+
+/** What the windows know of a write. */
+export interface SequencedWrite extends DedupPin {
+  readonly spec: { readonly ack: AckName; readonly keyspace: string };
+  readonly partition: number;
+  /** `window` while it waits for a sequence. */
+  state: string;
+  waitsForAll: boolean;
+  sequences: PartitionSequences | null;
+  attempt: number;
+}
+
+interface Window<W> {
+  readonly sequences: PartitionSequences;
+  /** Of those in `waiting` from `head` on, how many have ended. */
+  ended: number;
+  /** Writes without a sequence, oldest first, from `head` on; those that ended meanwhile are skipped. */
+  waiting: W[];
+  head: number;
+}
+
+/** Ended places of a queue that are kept before it is copied. */
+const COMPACT_AT = 1_024;
+
+/** Sequences per partition, and per session where there are two. */
+export class SequenceWindows<W extends SequencedWrite = SequencedWrite> {
+  readonly #windows = new Map<number, Window<W>>();
+  readonly #ackAllClientId: Uint8Array;
+  /** Keyspaces whose default was `all` when last heard of. */
+  readonly #ackAllKeyspaces = new Set<string>();
+
+  /** `ackAllClientId`: 16 random bytes, the client id of writes that wait for every voter. */
+  constructor(ackAllClientId: Uint8Array) {
+    this.#ackAllClientId = ackAllClientId;
+  }
+
+  /** Places that writes without a sequence take, over all partitions. */
+  get waiting(): number {
+    let count = 0;
+    for (const { waiting, head } of this.#windows.values()) count += waiting.length - head;
+    return count;
+  }
+
+  /**
+   * Sees to it that a write has a sequence. Returns false if it has to wait; `next` hands it out in its turn.
+   */
+  admit(operation: W): boolean {
+    if (operation.sequence !== 0) return true;
+    if (operation.sequences === null) operation.waitsForAll = this.waitsForAll(operation);
+    const window = this.#of(operation);
+    operation.sequences = window.sequences;
+    operation.sequence = window.sequences.acquire();
+    if (operation.sequence !== 0) return true;
+    operation.state = 'window';
+    window.waiting.push(operation);
+    return false;
+  }
+
+  /** Takes the sequence of an ended write back; returns whether others wait for one. */
+  release(operation: W): boolean {
+    if (operation.sequences === null) return false;
+    const window = this.#of(operation);
+    if (operation.sequence === 0) {
+      window.ended += 1;
+      if (window.ended >= COMPACT_AT && window.ended > (window.waiting.length - window.head) / 2) {
+        window.waiting = window.waiting.slice(window.head).filter(({ state }) => state === 'window');
+        window.head = 0;
+        window.ended = 0;
+      }
+      return false;
+    }
+    operation.sequences.end(operation.sequence);
+    return window.head < window.waiting.length;
+  }
+
+  /**
+   * Returns the next write that waits for what this one has had, to be admitted now, or null while none waits or the
+   * window is full.
+   */
+  next(ended: W): W | null {
+    const window = this.#of(ended);
+    while (window.head < window.waiting.length && window.sequences.available) {
+      const operation = window.waiting[window.head]!;
+      window.head += 1;
+      if (operation.state === 'window') return operation;
+      window.ended -= 1;
+    }
+    if (window.head === window.waiting.length || window.head >= COMPACT_AT) {
+      window.waiting = window.waiting.slice(window.head);
+      window.head = 0;
+    }
+    return null;
+  }
+
+  /**
+   * Takes a write's sequence and session time away, for fresh ones: its leader has refused the session as too
+   * old.
+   */
+  renew(operation: W): void {
+    operation.sequences!.end(operation.sequence);
+    operation.sequences!.forget(operation.sessionTime);
+    operation.sequence = 0;
+    operation.sessionTime = 0;
+    operation.attempt = 0;
+  }
+
+  /** Takes note of the level that an answer tells: what later writes at the default level will most likely wait for. */
+  told({ spec }: W, durability: Receipt['durability']): void {
+    if (spec.ack !== 'ACK_DEFAULT') return;
+    if (durability === 'all') this.#ackAllKeyspaces.add(spec.keyspace);
+    else this.#ackAllKeyspaces.delete(spec.keyspace);
+  }
+
+  /** Whether a write will most likely wait for every voter. */
+  waitsForAll({ spec }: W): boolean {
+    return spec.ack === 'ACK_ALL' || (spec.ack === 'ACK_DEFAULT' && this.#ackAllKeyspaces.has(spec.keyspace));
+  }
+
+  #of({ partition, waitsForAll: whole }: W): Window<W> {
+    const name = partition * 2 + (whole ? 1 : 0);
+    let window = this.#windows.get(name);
+    if (window === undefined) {
+      const sequences = new PartitionSequences(whole ? this.#ackAllClientId : NO_BYTES);
+      window = { sequences, waiting: [], head: 0, ended: 0 };
+      this.#windows.set(name, window);
+    }
+    return window;
   }
 }

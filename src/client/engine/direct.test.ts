@@ -13,7 +13,7 @@ import {
   topologyOf,
 } from '../../../test/support/client-network.ts';
 import { partitionOf } from '../../common/hash.ts';
-import type { ConnectOptions } from '../calls/options.ts';
+import type { ConnectOptions } from '../api/connect-options.ts';
 
 const PARTITIONS = 8;
 const NODES = ['n1', 'n2', 'n3'];

@@ -1,36 +1,39 @@
 /**
- * Direct mode: a watched topology and one session per node, so that an operation takes one hop to its leader.
+ * Direct mode: a watched topology and one stream per node, so that an operation takes one hop to its leader.
  * The watch may hang on any router or node; nodes learnt from it are watched too, so the client goes on when
  * all routers are gone (G10).
  */
+
 import { RingkeepError } from '../../common/errors.ts';
 import { goesToLeader, lessLoaded } from '../../common/replica-choice.ts';
 import type { Topology } from '../../common/topology.ts';
-import { makeHello, type Subscription, saltedWay, type Welcome } from '../../wire/protocol/index.ts';
-import type { Link, LinkOwner } from './lane.ts';
+import { type Subscription, saltedWay, type Welcome } from '../../wire/protocol/index.ts';
+import type { HotKeys } from './hot-keys.ts';
+import type { Lane } from './lane.ts';
 import type { Operation } from './operation.ts';
 import { Rotation } from './rotation.ts';
-import { isFatal } from './routed.ts';
-import type { Routes, RoutesHost } from './routes.ts';
+import { isFatal, type Routes, type RoutesHost } from './routes.ts';
 import { type Target, TopologyView } from './topology-view.ts';
 
-/** One node's session, or the pause until the next try. */
-interface NodeLink {
+/** One node's stream, or the pause until the next try. */
+interface NodeLane {
   readonly target: Target;
   readonly rotation: Rotation;
-  link: Link | null;
+  lane: Lane | null;
   refusal: RingkeepError | null;
 }
 
 /** Another process is watched at most this often because leaders do not answer, ms. */
 const DOUBT_EVERY_MS = 1_000;
 
-/** The topology watch and the sessions with nodes. */
+/** The topology watch and the streams with nodes. */
 export class DirectRoutes implements Routes {
+  readonly defaultLane = null;
+  readonly #hotKeys: HotKeys;
   readonly #host: RoutesHost;
   readonly #endpoints: readonly string[];
   readonly #view = new TopologyView();
-  readonly #nodes = new Map<string, NodeLink>();
+  readonly #nodes = new Map<string, NodeLane>();
   readonly #rotation: Rotation;
   #watch: Subscription | null = null;
   #watchAddress = '';
@@ -42,66 +45,67 @@ export class DirectRoutes implements Routes {
   #trouble: RingkeepError | null = null;
   #closed = false;
 
-  constructor(host: RoutesHost, endpoints: readonly string[]) {
+  constructor(host: RoutesHost, endpoints: readonly string[], hotKeys: HotKeys) {
+    this.#hotKeys = hotKeys;
     this.#host = host;
     this.#endpoints = endpoints;
     this.#rotation = new Rotation(endpoints, Math.floor(host.random() * endpoints.length));
   }
 
-  route(operation: Operation, now: number): Link | null {
+  route(operation: Operation, now: number): Lane | null {
     if (!this.ready(now) || operation.partition < 0) return null;
-    if (operation.isAnywhere && !goesToLeader(operation.attempt + 1)) {
-      const link = this.#voterLink(operation, now);
-      if (link !== null || operation.hedgeOf !== null) return link;
+    if (operation.isReplicaRead && !goesToLeader(operation.attempt + 1)) {
+      const lane = this.#voterLane(operation, now);
+      if (lane !== null || operation.hedgeOf !== null) return lane;
     } else if (operation.isSalted) {
-      const link = this.#saltedLink(operation, now);
-      if (link !== null || operation.hedgeOf !== null) return link;
+      const lane = this.#saltedLane(operation, now);
+      if (lane !== null || operation.hedgeOf !== null) return lane;
     }
-    const { keeper, partition } = operation;
-    const target = keeper === '' ? this.#view.leaderOf(partition) : this.#view.targetOf(keeper);
+    const { viewNode, partition } = operation;
+    const target = viewNode === '' ? this.#view.leaderOf(partition) : this.#view.targetOf(viewNode);
     if (target === null) return null;
-    const link = this.#openLink(target, now);
+    const lane = this.#openLane(target, now);
     // The node will be upgraded, or another one leads; until then nobody there would understand it.
-    return operation.range === null || link?.knows(operation) ? link : null;
+    return operation.range === null || lane?.knows(operation) ? lane : null;
   }
 
-  /** The session with a node while it takes operations; it is being connected otherwise. */
-  #openLink(target: Target, now: number): Link | null {
-    const node = this.#nodeLink(target);
-    if (node.link === null) this.#connect(node, now);
-    return node.link !== null && node.link.state === 'open' ? node.link : null;
+  /** The stream with a node while it takes operations; it is being connected otherwise. */
+  #openLane(target: Target, now: number): Lane | null {
+    const node = this.#nodeLane(target);
+    if (node.lane === null) this.#connect(node, now);
+    return node.lane !== null && node.lane.state === 'open' ? node.lane : null;
   }
 
   /** The home of a salted key or one of its copies, whoever takes it now. A hedge goes elsewhere than the attempt beside it. */
-  #saltedLink(operation: Operation, now: number): Link | null {
+  #saltedLane(operation: Operation, now: number): Lane | null {
     operation.saltIn = 0;
-    const copies = this.#host.salted.copiesFor(operation, now);
-    const linkOf = (partition: number): Link | null => {
+    const copies = this.#hotKeys.copiesFor(operation, now);
+    const laneOf = (partition: number): Lane | null => {
       const target = this.#view.leaderOf(partition);
-      const link = target === null ? null : this.#openLink(target, now);
-      return link === null || link.isFull || link === operation.hedgeOf?.link ? null : link;
+      const lane = target === null ? null : this.#openLane(target, now);
+      return lane === null || lane.isFull || lane === operation.hedgeOf?.lane ? null : lane;
     };
-    const load = ({ unanswered }: Link): number => unanswered;
-    const way = saltedWay(operation.partition, copies, linkOf, load, this.#host.random);
+    const load = ({ unanswered }: Lane): number => unanswered;
+    const way = saltedWay(operation.partition, copies, laneOf, load, this.#host.random);
     if (way === undefined) return null;
     operation.saltIn = way.saltIn;
     return way.link;
   }
 
   /** A connected voter; the others are being connected. A hedge goes elsewhere than the attempt beside it. */
-  #voterLink(operation: Operation, now: number): Link | null {
-    const links: Link[] = [];
+  #voterLane(operation: Operation, now: number): Lane | null {
+    const lanes: Lane[] = [];
     for (const target of this.#view.votersOf(operation.partition)) {
-      const link = this.#openLink(target, now);
-      if (link !== null && link !== operation.hedgeOf?.link) links.push(link);
+      const lane = this.#openLane(target, now);
+      if (lane !== null && lane !== operation.hedgeOf?.lane) lanes.push(lane);
     }
-    return lessLoaded(links, (link) => link.unanswered, this.#host.random) ?? null;
+    return lessLoaded(lanes, (lane) => lane.unanswered, this.#host.random) ?? null;
   }
 
   reroute(operation: Operation, error: RingkeepError): boolean {
     if (error.leader !== undefined) this.#view.hint(operation.partition, error.leader, error.epoch ?? 0);
     const target = this.#view.leaderOf(operation.partition);
-    return target !== null && target.address !== operation.link?.address;
+    return target !== null && target.address !== operation.lane?.address;
   }
 
   ready(now: number): boolean {
@@ -115,9 +119,9 @@ export class DirectRoutes implements Routes {
 
   obstacle(operation: Operation): RingkeepError | null {
     if (operation.partition < 0) return null;
-    const link = this.#nodes.get(this.#view.leaderOf(operation.partition)?.node ?? '')?.link;
-    if (link?.state === 'open' && !link.knows(operation))
-      return new RingkeepError('UNAVAILABLE', `${link.address} speaks an earlier protocol`);
+    const lane = this.#nodes.get(this.#view.leaderOf(operation.partition)?.node ?? '')?.lane;
+    if (lane?.state === 'open' && !lane.knows(operation))
+      return new RingkeepError('UNAVAILABLE', `${lane.address} speaks an earlier protocol`);
     const missing = this.#view.missingQuorum(operation.partition);
     return missing === '' ? null : new RingkeepError('NO_QUORUM', missing);
   }
@@ -133,7 +137,7 @@ export class DirectRoutes implements Routes {
   }
 
   pump(): void {
-    for (const node of this.#nodes.values()) node.link?.pump();
+    for (const node of this.#nodes.values()) node.lane?.pump();
   }
 
   close(): void {
@@ -144,15 +148,12 @@ export class DirectRoutes implements Routes {
   #openWatch(now: number): void {
     const address = this.#rotation.candidate(now);
     if (address === null || this.#closed) return;
-    const { transport, cluster, clientId, connectTimeoutMs } = this.#host;
     this.#watchAddress = address;
     this.#watchedAt = now;
-    this.#watch = transport.watchTopology(
-      address,
-      makeHello({ role: 'client', clusterId: cluster.clusterId, clientId }),
-      { onTopology: (topology) => this.#taken(topology), onEnd: (error) => this.#watchEnded(error) },
-      { connectTimeoutMs },
-    );
+    this.#watch = this.#host.dialer.watchTopology(address, {
+      onTopology: (topology) => this.#taken(topology),
+      onEnd: (error) => this.#watchEnded(error),
+    });
   }
 
   #taken(topology: Topology): void {
@@ -204,59 +205,55 @@ export class DirectRoutes implements Routes {
   }
 
   /**
-   * The session for a node at its present address: a node that has moved gets a new one, the old one drains.
+   * The stream for a node at its present address: a node that has moved gets a new one, the old one drains.
    */
-  #nodeLink(target: Target): NodeLink {
+  #nodeLane(target: Target): NodeLane {
     const known = this.#nodes.get(target.node);
     if (known !== undefined && known.target.address === target.address) return known;
-    known?.link?.close();
+    known?.lane?.close();
     const rotation = new Rotation([target.address]);
-    const node: NodeLink = { target, rotation, link: null, refusal: null };
+    const node: NodeLane = { target, rotation, lane: null, refusal: null };
     this.#nodes.set(target.node, node);
     return node;
   }
 
-  #connect(node: NodeLink, now: number): void {
+  #connect(node: NodeLane, now: number): void {
     const address = node.rotation.candidate(now);
     if (address === null || this.#closed) return;
     node.refusal = null;
-    node.link = this.#host.openLink(address, node.target.node, this.#owner(node));
-  }
-
-  #owner(node: NodeLink): LinkOwner {
-    return {
-      linkOpened: (link, welcome) => this.#opened(node, link, welcome),
-      linkDraining: (link) => {
-        if (node.link === link) node.link = null;
+    node.lane = this.#host.dialer.openLane(address, node.target.node, {
+      opened: (lane, welcome) => this.#opened(node, lane, welcome),
+      draining: (lane) => {
+        if (node.lane === lane) node.lane = null;
         // It comes back under the same address, or somebody else leads: until then, no hammering.
         node.rotation.failed(this.#host.now(), this.#host.random());
         this.#host.wake();
       },
-      linkEnded: (link, error) => this.#linkEnded(node, link, error),
-    };
+      ended: (lane, error) => this.#ended(node, lane, error),
+    });
   }
 
-  #opened(node: NodeLink, link: Link, welcome: Welcome): void {
+  #opened(node: NodeLane, lane: Lane, welcome: Welcome): void {
     node.refusal = this.#host.cluster.meet(welcome.clusterId, welcome.partitions, welcome.valueBytesMax);
     if (node.refusal !== null) {
-      link.close();
+      lane.close();
       return;
     }
     node.rotation.succeeded();
     this.#trouble = null;
-    this.#host.reporter.connected(link.address, welcome.role, welcome.nodeId);
+    this.#host.reporter.connected(lane.address, welcome.role, welcome.nodeId);
     this.#host.wake();
   }
 
-  #linkEnded(node: NodeLink, link: Link, error: RingkeepError): void {
-    if (node.link === link) node.link = null;
+  #ended(node: NodeLane, lane: Lane, error: RingkeepError): void {
+    if (node.lane === lane) node.lane = null;
     if (this.#closed) return;
     const cause = node.refusal ?? error;
     node.rotation.failed(this.#host.now(), this.#host.random());
-    if (link.opened && node.refusal === null) {
-      this.#host.reporter.disconnected(link.address, error);
+    if (lane.opened && node.refusal === null) {
+      this.#host.reporter.disconnected(lane.address, error);
     } else {
-      this.#host.reporter.trouble(link.address, cause);
+      this.#host.reporter.trouble(lane.address, cause);
       this.#trouble = cause;
     }
     if (isFatal(cause)) this.#host.fatal(cause);

@@ -61,7 +61,10 @@ export function isSlow(
 }
 
 /** A leader has been asked, and takes so long that it may be none any more. */
-export function isOverdue({ state, isAnywhere, isWhole, sentAt, spec }: Operation, now: number): boolean {
-  const patienceMs = OVERDUE_MS + (spec.watch?.waitMs ?? 0);
-  return state === 'sent' && !isAnywhere && !isWhole && now - sentAt >= patienceMs;
+export function isOverdue(
+  { state, isReplicaRead, waitsForAll, sentAt, spec }: Operation,
+  now: number,
+): boolean {
+  const overdueMs = OVERDUE_MS + (spec.watch?.waitMs ?? 0);
+  return state === 'sent' && !isReplicaRead && !waitsForAll && now - sentAt >= overdueMs;
 }

@@ -6,33 +6,37 @@
  * INVARIANT: every write that was taken is recorded, at the latest when its client is destroyed; only what was
  * refused before anything was sent is not.
  */
+
 import type { RingkeepError } from '../../common/errors.ts';
 import type { HistoryCondition, HistoryEvent, HistoryOutput } from '../../common/history.ts';
 import { keyText } from '../../common/text.ts';
 import type {
-  AckName,
   BatchItem,
   Change,
   Condition,
   PutOperation,
-  ReadLevelName,
   Receipt,
   Reply,
 } from '../../wire/protocol/index.ts';
-import { decodeValue } from '../calls/codec.ts';
-import type { Operation, OperationSpec } from './operation.ts';
-import type { ScanPage, ScanRow } from '../calls/results.ts';
+import {
+  ACKS,
+  asEntry,
+  asStored,
+  decodedOrBytes,
+  levelNamed,
+  type OperationSpec,
+  READS,
+  type ScanPage,
+  type ScanRow,
+} from '../calls/index.ts';
+import type { Operation } from './operation.ts';
 
 /**
  * Returns what a reader will get. Not the caller's value: it may be changed after the call, and a codec may not give back
  * what it was given (a Map, a field that is undefined).
  */
 function readable({ codec, value }: Pick<PutOperation, 'codec' | 'value'>): unknown {
-  try {
-    return decodeValue(codec, value);
-  } catch {
-    return value;
-  }
+  return decodedOrBytes(codec, value);
 }
 
 /** Returns a condition as histories have it. */
@@ -41,24 +45,11 @@ export function historyCondition({ kind, version }: Condition): HistoryCondition
   return kind === 'CONDITION_ABSENT' ? { ifAbsent: true } : { ifExists: true };
 }
 
-const LEVELS = {
-  READ_LINEARIZABLE: undefined,
-  READ_QUORUM: 'quorum',
-  READ_SESSION: 'session',
-  READ_STALE: 'stale',
-} as const;
-
-/** Returns the level of a get as histories have it. */
-export function levelOf(name: ReadLevelName): Pick<HistoryEvent, 'level'> {
-  const level = LEVELS[name];
-  return level === undefined ? {} : { level };
-}
-
-const ACKS = { ACK_LEADER: 'leader', ACK_QUORUM: 'quorum', ACK_ALL: 'all', ACK_DEFAULT: undefined } as const;
-
-/** Returns the acknowledgement that a write asks for as histories have it. */
-export function ackOf(name: AckName): Pick<HistoryEvent, 'ack'> {
-  const ack = ACKS[name];
+/** Returns the level of a get, or the acknowledgement of a write, as histories have it: not at all if it is the default. */
+function levelOf(spec: OperationSpec): Pick<HistoryEvent, 'level' | 'ack'> {
+  const level = levelNamed(READS, spec.level)!;
+  if (spec.kind === 'get') return level === 'linearizable' ? {} : { level };
+  const ack = levelNamed(ACKS, spec.ack);
   return ack === undefined ? {} : { ack };
 }
 
@@ -104,12 +95,12 @@ export class HistoryRecorder {
 
   /** Records an operation that ended well; `result` is what its caller gets, `reply` the answer it was made of. */
   succeeded(operation: Operation, result: unknown, reply: Reply): void {
-    const { shape } = operation.spec;
-    if (shape === 'page') this.#addRows(operation, (result as ScanPage).rows);
+    const { kind, unread, resultOf } = operation.spec;
+    if (kind === 'scan') this.#addRows(operation, (result as ScanPage).rows);
     else if (reply.value) {
       if (!reply.value.found) return this.#add(operation, { result: 'ok', found: false });
-      const told = shape === 'entry' ? (result as { value: unknown }).value : result;
-      const value = shape === 'stored' ? readable(reply.value) : told;
+      const told = resultOf === asEntry ? (result as { value: unknown }).value : result;
+      const value = resultOf === asStored ? readable(reply.value) : told;
       // A salted counter is of no single write.
       const { version } = reply.value;
       this.#add(operation, { result: 'ok', found: true, value, ...(version === 0 ? {} : { version }) });
@@ -119,10 +110,10 @@ export class HistoryRecorder {
       this.#addBatch(operation, operation.spec.batch, (kind, at) => itemOutput(reply.receipt!, kind, at));
     } else if (reply.receipt) {
       const { version, durability, counter, conditionFailed } = reply.receipt;
-      const value = shape === 'counter' ? { value: Number(counter) } : {};
+      const value = kind === 'increment' && !unread ? { value: Number(counter) } : {};
       const refused = conditionFailed ? { applied: false } : {};
       // That of an increment without a result may be one of another partition.
-      const place = operation.spec.unread ? {} : { version };
+      const place = unread ? {} : { version };
       this.#add(operation, { result: 'ok', ...refused, ...place, durability, ...value });
     }
   }
@@ -192,7 +183,7 @@ export class HistoryRecorder {
     { kind, key, put, delta, condition, unread, ...rest }: OneKey,
     output: HistoryOutput,
   ): void {
-    const { keyspace, ack, level } = operation.spec;
+    const { keyspace } = operation.spec;
     const ttlMs = put?.ttlMs ?? rest.ttlMs;
     const input =
       put !== null ? { input: readable(put) } : kind === 'increment' ? { input: Number(delta) } : {};
@@ -205,7 +196,7 @@ export class HistoryRecorder {
       ...(unread ? { spread: true as const } : {}),
       ...(condition === null ? {} : { condition: historyCondition(condition) }),
       ...(ttlMs === 0 ? {} : { ttlMs }),
-      ...(kind === 'get' ? levelOf(level) : ackOf(ack)),
+      ...levelOf(operation.spec),
       call: operation.calledAt,
       return: this.clock(),
       output,

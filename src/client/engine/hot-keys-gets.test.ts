@@ -13,7 +13,7 @@ import {
 import { partitionOf } from '../../common/hash.ts';
 import type { Reply, Request } from '../../wire/protocol/messages.ts';
 import type { RingkeepClient } from '../api/client.ts';
-import type { ConnectOptions } from '../calls/options.ts';
+import type { ConnectOptions } from '../api/connect-options.ts';
 
 const NODES = ['n1', 'n2', 'n3'];
 const HOME = partitionOf(Buffer.from('hot'), 8);

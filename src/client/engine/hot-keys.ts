@@ -1,16 +1,22 @@
 /**
- * What a client knows of salted counters, and which of its increments go to a sub-counter: those whose caller does not want the counter, at their
+ * All that a client knows of hot keys. Only an operation that `isSpreadable` comes here, which a put never is.
+ *
+ * A linearizable get may go to a copy of its key, the first time that it is sent. Whoever has failed once goes home, where the answer certainly is.
+ *
+ * Increments whose caller does not want the counter may go to a sub-counter, at their
  * first attempt. There they stay: a retry goes where the first attempt may have counted. A sub-counter that is closed takes no increments, but
  * for ever says which ones it has taken: what it has not, starts over at home. So does what cannot be sent to its sub-counter the first time.
  * INVARIANT: an operation starts over only before its first attempt, or after the sub-counter has said that it has not counted there and never
  * will.
  */
+
 import { toLatin1 } from '../../common/bytes.ts';
+import type { RingkeepError } from '../../common/errors.ts';
 import { SALT_HINT_MS, SALT_HINTS_MAX } from '../../common/limits.ts';
-import type { Receipt, Salts } from '../../wire/protocol/index.ts';
+import { isHomeward, type Receipt, type Reply, SaltHints, type Salts } from '../../wire/protocol/index.ts';
 import type { Operation } from './operation.ts';
 
-interface Hint {
+interface SubCounters {
   readonly partitions: readonly number[];
   readonly set: number;
   /** What each increment adds; 0: anything. */
@@ -20,21 +26,43 @@ interface Hint {
   readonly until: number;
 }
 
-/** The salted counters of one client. Times are monotonic ms. */
-export class SpreadIncrements {
+const NOWHERE: readonly number[] = [];
+
+/** The salted keys and counters of one client. Times are monotonic ms. */
+export class HotKeys {
+  readonly #copies = new SaltHints();
   /** By name of the key, the one that was confirmed longest ago first. */
-  readonly #hints = new Map<string, Hint>();
+  readonly #counters = new Map<string, SubCounters>();
   /** Sets that are known to be closed, and until when an answer of their home may still name them; the oldest first. */
   readonly #closed = new Map<number, number>();
 
+  /** Marks a get of a key that is known to have copies; returns whether it was not marked before. */
+  mark(operation: Operation, now: number): boolean {
+    if (this.#copies.size === 0 || operation.isSalted || operation.isWrite) return false;
+    operation.isSalted = this.#copies.of(nameOf(operation), now).length > 0;
+    return operation.isSalted;
+  }
+
+  /** Returns the partitions with copies that a get may be sent to. */
+  copiesFor(operation: Operation, now: number): readonly number[] {
+    return operation.attempt > 0 ? NOWHERE : this.#copies.of(nameOf(operation), now);
+  }
+
+  /** Takes note of a failed attempt; returns whether it was a get at a copy, which goes home at once. */
+  goesHome(asked: Operation, error: RingkeepError): boolean {
+    if (asked.saltIn === 0 || asked.isWrite || !isHomeward(error.code)) return false;
+    this.#copies.strike(nameOf(asked), asked.saltIn - 1);
+    return true;
+  }
+
   /** Chooses for an increment that was never sent among its home and the sub-counters; `operation.partition` is its home. */
   aim(operation: Operation, now: number, random: () => number): void {
-    if (this.#hints.size === 0 || !mayBeSpread(operation)) return;
+    if (this.#counters.size === 0 || !operation.isWrite) return;
     const name = nameOf(operation);
-    const hint = this.#hints.get(name);
+    const hint = this.#counters.get(name);
     if (hint === undefined) return;
     if (now >= hint.until) {
-      this.#hints.delete(name);
+      this.#counters.delete(name);
       return;
     }
     if (hint.delta !== 0n && hint.delta !== BigInt(operation.spec.delta)) return;
@@ -43,18 +71,22 @@ export class SpreadIncrements {
     if (partition !== undefined) operation.goToSub(partition, hint.set, hint.index);
   }
 
-  /** Takes note of a receipt. */
-  note(operation: Operation, receipt: Receipt, now: number): void {
-    if (operation.saltSet > 0 || !mayBeSpread(operation)) return;
-    if (receipt.salts?.set) this.#learn(nameOf(operation), receipt.salts, now);
-    else this.#hints.delete(nameOf(operation));
+  /** Takes note of what a key's home, or a router, has answered. */
+  note(asked: Operation, { receipt, value }: Reply, now: number): void {
+    if (asked.saltIn > 0) return;
+    if (asked.isWrite) {
+      if (receipt?.salts?.set) this.#learn(nameOf(asked), receipt.salts, now);
+      else if (receipt) this.#counters.delete(nameOf(asked));
+    } else if (value && (value.salts || this.#copies.size > 0)) {
+      this.#copies.note(nameOf(asked), value.salts?.partitions ?? NOWHERE, now);
+    }
   }
 
   #learn(name: string, { partitions, set = 0, delta = 0, index = 0 }: Salts, now: number): void {
-    this.#hints.delete(name);
+    this.#counters.delete(name);
     if (now < (this.#closed.get(set) ?? 0)) return;
-    this.#hints.set(name, { partitions, set, delta: BigInt(delta), index, until: now + SALT_HINT_MS });
-    dropOldest(this.#hints);
+    this.#counters.set(name, { partitions, set, delta: BigInt(delta), index, until: now + SALT_HINT_MS });
+    dropOldest(this.#counters);
   }
 
   /** Whether the answer is that of a sub-counter which is closed, and has not taken the increment before. */
@@ -62,7 +94,7 @@ export class SpreadIncrements {
     const { saltSet } = operation;
     if (saltSet === 0 || receipt?.conditionFailed !== true) return false;
     const name = nameOf(operation);
-    if (this.#hints.get(name)?.set === saltSet) this.#hints.delete(name);
+    if (this.#counters.get(name)?.set === saltSet) this.#counters.delete(name);
     this.#closed.delete(saltSet);
     this.#closed.set(saltSet, now + SALT_HINT_MS);
     dropOldest(this.#closed);
@@ -74,10 +106,6 @@ function dropOldest(map: Map<unknown, unknown>): void {
   if (map.size <= SALT_HINTS_MAX) return;
   const [oldest] = map.keys();
   map.delete(oldest);
-}
-
-function mayBeSpread({ spec }: Operation): boolean {
-  return spec.unread && spec.ttlMs === 0 && spec.idempotencyKey.length === 0;
 }
 
 function nameOf({ spec: { keyspace, key } }: Operation): string {

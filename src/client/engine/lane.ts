@@ -1,57 +1,58 @@
 /**
- * One session with one router or node: credit, the queue in front of it, and which answer belongs to which
+ * One stream to one router or node: credit, the queue in front of it, the request of each attempt, and which answer belongs to which
  * operation. It takes no decision about retries: answers and losses go to its sink, its own ups and downs to
  * its owner.
  * INVARIANT: never more requests without an end mark than the welcome allows, abandoned ones included.
  * INVARIANT: an increment of a sub-counter goes only to those who know of these. Others pass over its set, and count it at
  * home, under a sequence that is not of the home.
- * INVARIANT: what was handed to an open session counts as sent; what waits here has not left this process.
+ * INVARIANT: what was handed to an open stream counts as sent; what waits here has not left this process.
  */
+
+import { NO_BYTES } from '../../common/bytes.ts';
 import { assert, RingkeepError } from '../../common/errors.ts';
 import {
-  type Connector,
-  type Hello,
+  type GetOperation,
+  LINEARIZABLE_GET,
   type Reply,
+  type Request,
   type Session,
+  type SessionHandlers,
   sinceProtocol,
   type Welcome,
 } from '../../wire/protocol/index.ts';
-import { buildRequest, type Operation } from './operation.ts';
+import type { Operation } from './operation.ts';
 
-/** The part of the wire that a client needs. */
-export type Transport = Pick<Connector, 'openSession' | 'watchTopology'>;
-
-/** Who opened the link. `linkEnded` is called once, last, also after `close`. */
-export interface LinkOwner {
-  linkOpened(link: Link, welcome: Welcome): void;
+/** Who opened the lane. `ended` is called once, last, also after `close`. */
+export interface LaneOwner {
+  opened(lane: Lane, welcome: Welcome): void;
   /** The other side takes no new requests; open ones go on. */
-  linkDraining(link: Link): void;
-  linkEnded(link: Link, error: RingkeepError): void;
+  draining(lane: Lane): void;
+  ended(lane: Lane, error: RingkeepError): void;
 }
 
 /** Where answers go. */
-export interface LinkSink {
+export interface LaneSink {
   /** About to be sent: sets the times of the attempt; returns the ms that the server may take. */
   sending(operation: Operation): number;
   answered(operation: Operation, reply: Reply): void;
-  /** The session ended, or could not take the request; `error.outcome` says whether it may have left. */
+  /** The stream ended, or could not take the request; `error.outcome` says whether it may have left. */
   failed(operation: Operation, error: RingkeepError): void;
   /** Was queued here and has to go elsewhere; nothing was sent. */
   returned(operation: Operation): void;
 }
 
-export type LinkState = 'connecting' | 'open' | 'draining' | 'ended';
+type LaneState = 'connecting' | 'open' | 'draining' | 'ended';
 
 /** Stale places in the queue that are tolerated before it is rebuilt. */
 const STALE_MAX = 1_024;
 
-/** A session and its queue. */
-export class Link {
+/** A stream and its queue. */
+export class Lane {
   readonly address: string;
-  readonly #owner: LinkOwner;
-  readonly #sink: LinkSink;
-  readonly #session: Session;
-  #state: LinkState = 'connecting';
+  readonly #owner: LaneOwner;
+  readonly #sink: LaneSink;
+  readonly #stream: Session;
+  #state: LaneState = 'connecting';
   #credit = 0;
   /** The version that both sides speak; 0 before the welcome. */
   #protocol = 0;
@@ -63,31 +64,25 @@ export class Link {
   #head = 0;
   #stale = 0;
 
+  /** `open` opens the stream, which tells the handlers what becomes of it. */
   constructor(
-    transport: Transport,
     address: string,
-    hello: Hello,
-    connectTimeoutMs: number,
-    owner: LinkOwner,
-    sink: LinkSink,
+    open: (handlers: SessionHandlers) => Session,
+    owner: LaneOwner,
+    sink: LaneSink,
   ) {
     this.address = address;
     this.#owner = owner;
     this.#sink = sink;
-    this.#session = transport.openSession(
-      address,
-      hello,
-      {
-        onWelcome: (welcome) => this.#welcomed(welcome),
-        onReplies: (replies) => this.#replied(replies),
-        onGoaway: () => this.#goaway(),
-        onEnd: (error) => this.#ended(error),
-      },
-      { connectTimeoutMs },
-    );
+    this.#stream = open({
+      onWelcome: (welcome) => this.#welcomed(welcome),
+      onReplies: (replies) => this.#replied(replies),
+      onGoaway: () => this.#goaway(),
+      onEnd: (error) => this.#ended(error),
+    });
   }
 
-  get state(): LinkState {
+  get state(): LaneState {
     return this.#state;
   }
 
@@ -115,7 +110,7 @@ export class Link {
   /** Sends the operation when there is credit, after those that wait already. Only while open. */
   enqueue(operation: Operation): void {
     assert(this.knows(operation), 'an operation goes only to those who know what it asks for');
-    operation.link = this;
+    operation.lane = this;
     operation.state = 'queued';
     this.#queue.push(operation);
     this.pump();
@@ -125,7 +120,7 @@ export class Link {
   abandon(operation: Operation): void {
     if (operation.state === 'sent') {
       this.#unanswered.set(operation.requestId, null);
-      this.#session.cancel(operation.requestId);
+      this.#stream.cancel(operation.requestId);
     } else {
       this.#stale += 1;
       if (this.#stale > STALE_MAX && this.#stale * 2 > this.#queue.length) {
@@ -137,7 +132,7 @@ export class Link {
         this.#stale = 0;
       }
     }
-    operation.link = null;
+    operation.lane = null;
   }
 
   /** Sends what waits while there is credit. */
@@ -165,22 +160,22 @@ export class Link {
     }
   }
 
-  /** Ends the session. What was sent and not answered is lost. */
+  /** Ends the stream. What was sent and not answered is lost. */
   close(): void {
-    this.#session.close();
+    this.#stream.close();
   }
 
   #waits(operation: Operation): boolean {
-    return operation.link === this && operation.state === 'queued';
+    return operation.lane === this && operation.state === 'queued';
   }
 
-  /** Returns false if the session takes nothing more for now. */
+  /** Returns false if the stream takes nothing more for now. */
   #send(operation: Operation): boolean {
     const id = this.#nextId;
     operation.attempt += 1;
     const request = buildRequest(operation, id, this.#sink.sending(operation));
     try {
-      if (!this.#session.send(request)) {
+      if (!this.#stream.send(request)) {
         operation.attempt -= 1;
         return false;
       }
@@ -193,7 +188,7 @@ export class Link {
     operation.state = 'sent';
     operation.requestId = id;
     this.#unanswered.set(id, operation);
-    operation.trace?.sent(operation, this.address);
+    operation.trace?.sent(operation.partition, this.address, operation.hedgeOf !== null);
     return true;
   }
 
@@ -202,7 +197,7 @@ export class Link {
     this.#opened = true;
     this.#protocol = welcome.protocol;
     this.#credit = Math.max(1, welcome.maxInFlight);
-    this.#owner.linkOpened(this, welcome);
+    this.#owner.opened(this, welcome);
     this.pump();
   }
 
@@ -221,7 +216,7 @@ export class Link {
   #goaway(): void {
     if (this.#state !== 'open') return;
     this.#state = 'draining';
-    this.#owner.linkDraining(this);
+    this.#owner.draining(this);
     this.#returnQueue();
     this.#closeIfDrained();
   }
@@ -233,7 +228,7 @@ export class Link {
   #ended(error: RingkeepError): void {
     this.#state = 'ended';
     // The owner first, so that what is sent again does not come back here.
-    this.#owner.linkEnded(this, error);
+    this.#owner.ended(this, error);
     const lost = [...this.#unanswered.values()];
     this.#unanswered.clear();
     for (const operation of lost) {
@@ -250,17 +245,82 @@ export class Link {
     this.#stale = 0;
     for (const operation of queue) {
       if (!this.#waits(operation)) continue;
-      operation.link = null;
+      operation.lane = null;
       this.#sink.returned(operation);
     }
   }
 }
 
 /**
- * What an unanswered operation learns of its session's end. Only an end before the welcome proves that
+ * What an unanswered operation learns of its stream's end. Only an end before the welcome proves that
  * nothing left.
  */
 function lostError(error: RingkeepError, isWrite: boolean): RingkeepError {
   const outcome = isWrite ? 'unknown' : 'not_applied';
   return new RingkeepError('UNAVAILABLE', `connection lost: ${error.message}`, outcome, { cause: error });
+}
+
+/**
+ * Builds the wire request of the attempt that is about to be sent. `timeLeftMs` is what the server may take.
+ */
+function buildRequest(operation: Operation, id: number, timeLeftMs: number): Request {
+  const { spec } = operation;
+  const request: Request = {
+    id,
+    timeLeftMs,
+    keyspace: spec.keyspace,
+    key: spec.key,
+    clientId: operation.sequences?.clientId ?? NO_BYTES,
+    sequence: operation.sequence,
+    lowWater: operation.sequences === null ? 0 : operation.sequences.lowWater,
+    sessionTime: operation.sessionTime,
+    attempt: operation.attempt,
+    ack: spec.ack,
+    traceParent: operation.trace === null ? '' : operation.trace.parent,
+    condition: spec.condition,
+    operation: spec.kind,
+  };
+  switch (spec.kind) {
+    case 'get':
+      operation.get = getOf(operation);
+      request.get = operation.get;
+      break;
+    case 'put':
+      request.put = spec.put;
+      break;
+    case 'delete':
+      request.delete = {};
+      break;
+    case 'increment':
+      request.increment = { delta: spec.delta, ttlMs: spec.ttlMs, unread: spec.unread };
+      break;
+    case 'touch':
+      request.touch = { ttlMs: spec.ttlMs };
+      break;
+    case 'scan':
+      request.scan = spec.scan;
+      break;
+    case 'watch':
+      request.watch = spec.watch;
+      break;
+    case 'batch':
+      request.batch = { items: [...spec.batch!] };
+      break;
+    case 'salt':
+      request.salt = spec.salt;
+      break;
+  }
+  if (operation.saltIn > 0) request.saltIn = operation.saltIn;
+  if (operation.saltSet > 0) request.saltSet = operation.saltSet;
+  const { hedgeOf } = operation;
+  // A router does not know of itself which of its gets belong together.
+  if (hedgeOf !== null && hedgeOf.lane === operation.lane) request.beside = hedgeOf.requestId;
+  if (spec.idempotencyKey.length > 0) request.idempotencyKey = spec.idempotencyKey;
+  return request;
+}
+
+function getOf({ spec: { level, maxStalenessMs, session }, partition }: Operation): GetOperation {
+  if (level === 'READ_LINEARIZABLE') return LINEARIZABLE_GET;
+  if (level === 'READ_SESSION' && session !== null) return session.get(partition);
+  return { ...LINEARIZABLE_GET, level, maxStalenessMs };
 }

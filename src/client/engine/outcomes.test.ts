@@ -13,7 +13,7 @@ import {
 } from '../../../test/support/client-network.ts';
 import type { HistoryEvent } from '../../common/history.ts';
 import type { Request } from '../../wire/protocol/messages.ts';
-import type { ConnectOptions } from '../calls/options.ts';
+import type { ConnectOptions } from '../api/connect-options.ts';
 
 /** What the server does with the n-th request; the last step stands for all that follow. */
 type Step =

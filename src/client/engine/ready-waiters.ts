@@ -26,11 +26,11 @@ export class ReadyWaiters {
   }
 
   resolveAll(): void {
-    for (const waiter of this.#take()) waiter.resolve();
+    for (const waiter of this.#waiters.splice(0)) waiter.resolve();
   }
 
   rejectAll(error: RingkeepError): void {
-    for (const waiter of this.#take()) waiter.reject(error);
+    for (const waiter of this.#waiters.splice(0)) waiter.reject(error);
   }
 
   /** Rejects those whose time is over, with what keeps the cluster from being reached, if that is known. */
@@ -39,18 +39,7 @@ export class ReadyWaiters {
     if (due.length === 0) return;
     this.#waiters = this.#waiters.filter((waiter) => now < waiter.deadline);
     const text = trouble === null ? 'no answer in time' : trouble.message;
-    const error = new RingkeepError(
-      'UNAVAILABLE',
-      text,
-      'not_applied',
-      trouble === null ? {} : { cause: trouble },
-    );
+    const error = new RingkeepError('UNAVAILABLE', text, 'not_applied', { cause: trouble ?? undefined });
     for (const waiter of due) waiter.reject(error);
-  }
-
-  #take(): Waiter[] {
-    const waiters = this.#waiters;
-    this.#waiters = [];
-    return waiters;
   }
 }

@@ -86,20 +86,12 @@ export function backoffDelayMs(
 }
 
 /**
- * Returns how long one attempt may wait for its answer, in ms: a quarter of what is left, at least
- * `attemptMsMin`, never more than what is left. An attempt that waits for `all` voters, or reads a page, gets
- * all of it.
- */
-export function attemptTimeMs(options: RetryOptions, remainingMs: number, whole: boolean): number {
-  if (whole) return remainingMs;
-  return Math.min(remainingMs, Math.max(options.attemptMsMin, remainingMs / 4));
-}
-
-/**
  * The retry budget: a token bucket that may go into debt. A retry beyond the budget is not refused but put
  * off until its token exists, so a long failover slows retries down instead of failing the operations.
  */
 export class RetryBudget {
+  /** Tokens are missing: only then do first attempts earn any. */
+  isDrawn = false;
   readonly #options: RetryOptions;
   #tokens: number;
   #filledAt = 0;
@@ -112,6 +104,7 @@ export class RetryBudget {
   /** Notes a first attempt, which earns a part of a retry. */
   earn(): void {
     this.#tokens = Math.min(this.#options.budgetBurst, this.#tokens + this.#options.budgetRatio);
+    this.isDrawn = this.#tokens < this.#options.budgetBurst;
   }
 
   /**
@@ -123,6 +116,7 @@ export class RetryBudget {
     this.#filledAt = Math.max(this.#filledAt, now);
     const { budgetBurst, budgetPerSecond } = this.#options;
     this.#tokens = Math.min(budgetBurst, this.#tokens + (elapsedMs * budgetPerSecond) / 1_000) - 1;
+    this.isDrawn = true;
     return this.#tokens >= 0 ? 0 : (-this.#tokens / budgetPerSecond) * 1_000;
   }
 }

@@ -4,28 +4,20 @@
  * an address.
  */
 
-/** Bounds of the pause after a whole round has failed, in ms. */
-export interface RotationOptions {
-  readonly backoffMs: number;
-  readonly backoffMsMax: number;
-}
-
-/** Pauses for connections: short, since a router restarts within a second or two. */
-export const ROTATION_DEFAULTS: RotationOptions = { backoffMs: 50, backoffMsMax: 1_000 };
+/** Bounds of the pause after a whole round has failed, ms: short, since a router restarts within a second or two. */
+export const ROTATION_DEFAULTS = { backoffMs: 50, backoffMsMax: 1_000 };
 
 /** A list of addresses that is gone round. */
 export class Rotation {
-  readonly #options: RotationOptions;
   #addresses: readonly string[];
   #index: number;
   #failures = 0;
   #notBefore = 0;
 
   /** Starts at the address numbered `start`, taken modulo their number, which is at least 1. */
-  constructor(addresses: readonly string[], start = 0, options: RotationOptions = ROTATION_DEFAULTS) {
+  constructor(addresses: readonly string[], start = 0) {
     this.#addresses = addresses;
     this.#index = start % addresses.length;
-    this.#options = options;
   }
 
   /** Returns the address to try at time `now` (ms), or null during a pause. */
@@ -42,10 +34,8 @@ export class Rotation {
     this.advance();
     if (this.#failures % this.#addresses.length !== 0) return;
     const rounds = this.#failures / this.#addresses.length;
-    const bound = Math.min(
-      this.#options.backoffMsMax,
-      this.#options.backoffMs * 2 ** Math.min(30, rounds - 1),
-    );
+    const { backoffMs, backoffMsMax } = ROTATION_DEFAULTS;
+    const bound = Math.min(backoffMsMax, backoffMs * 2 ** Math.min(30, rounds - 1));
     // Half fixed, half random: never a busy loop, never all clients at once.
     this.#notBefore = now + bound / 2 + (random * bound) / 2;
   }

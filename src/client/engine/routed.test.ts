@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { clientFor, endOf, errorOf, until } from '../../../test/support/client-fixtures.ts';
 import { ScriptedNetwork, ScriptedServer, StoreModel } from '../../../test/support/client-network.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import type { ConnectOptions } from '../calls/options.ts';
+import type { ConnectOptions } from '../api/connect-options.ts';
 
 function setUp(routers: number, options: Partial<ConnectOptions> = {}) {
   const model = new StoreModel();

@@ -1,20 +1,23 @@
 /**
- * The seam between the engine, which moves operations along, and the two ways to reach a cluster: through
+ * The seam between the runner, which moves operations along, and the two ways to reach a cluster: through
  * routers (routed.ts) or straight to the leaders (direct.ts).
  */
+
 import type { RingkeepError } from '../../common/errors.ts';
 import type { ClusterFacts } from './cluster-facts.ts';
+import type { Dialer } from './dialer.ts';
 import type { ClientReporter } from './events.ts';
-import type { Link, LinkOwner, Transport } from './lane.ts';
+import type { Lane } from './lane.ts';
 import type { Operation } from './operation.ts';
-import type { SaltedGets } from '../salted-gets.ts';
 
 /** A way to reach the cluster. All connections are opened on demand; none keeps a timer. */
 export interface Routes {
+  /** The open lane that takes every operation, so that none needs a `route`; null: there is no such one. */
+  readonly defaultLane: Lane | null;
   /**
-   * Returns an open link for the operation, or null after having seen to it that one will come, if it can.
+   * Returns an open lane for the operation, or null after having seen to it that one will come, if it can.
    */
-  route(operation: Operation, now: number): Link | null;
+  route(operation: Operation, now: number): Lane | null;
   /**
    * Takes what a refusal says of the leader; returns whether the operation now goes elsewhere than it just
    * went.
@@ -28,29 +31,29 @@ export interface Routes {
   obstacle(operation: Operation): RingkeepError | null;
   /** A leader does not answer: what is known of leaders may be old. */
   doubt(now: number): void;
-  /** Sends what was held back by a full session. Called with every sweep. */
+  /** Sends what was held back by a full stream. Called with every sweep. */
   pump(): void;
-  /** Opens nothing any more and ends what is no link; the engine ends the links. */
+  /** Opens nothing any more and ends what is no lane; the dialer ends the lanes. */
   close(): void;
 }
 
-/** What routes need from the engine. */
+/** What routes work with, and the three things that they tell the runner. */
 export interface RoutesHost {
-  readonly transport: Transport;
+  readonly dialer: Dialer;
   readonly reporter: ClientReporter;
-  readonly random: () => number;
-  readonly now: () => number;
-  readonly connectTimeoutMs: number;
   /** Which cluster this is; routes tell it what they are welcomed with. */
   readonly cluster: ClusterFacts;
-  readonly clientId: Uint8Array;
-  readonly salted: SaltedGets;
-  /** Opens a session; `expectedNode` is empty for any. */
-  openLink(address: string, expectedNode: string, owner: LinkOwner): Link;
+  readonly random: () => number;
+  readonly now: () => number;
   /** Routes the waiting operations of a partition, or all of them, again. */
   wake(partition?: number): void;
   /** These partitions are led at these addresses now: what other leaders have not answered is asked there, under the same ids. */
   moved(leaders: ReadonlyMap<number, string>): void;
   /** Ends the waiting operations: no retry can help. */
   fatal(error: RingkeepError): void;
+}
+
+/** Returns whether a connection's end speaks against the client and not against that one endpoint: no other try makes sense. */
+export function isFatal(error: RingkeepError): boolean {
+  return error.code === 'VERSION_MISMATCH' || error.code === 'WRONG_CLUSTER';
 }

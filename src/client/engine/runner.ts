@@ -1,29 +1,35 @@
 /**
- * Moves operations from their call to their end: admission, route, sequence, attempt, retry, deadline, abort.
- * One coarse sweep serves every time limit; it runs only while something is open, so an idle client keeps no
- * process alive. The rules of retries and outcomes are attempts.ts, the ways to the cluster are routed.ts and
- * direct.ts; who begins, waits or is refused is admission.ts.
+ * Moves operations from their call to their end. The way of a put: `submit` admits it, `#dispatch` gives it a route and a sequence and hands it to
+ * a lane, `#answered` resolves it. When an attempt fails, or its leader dies, `#failed` asks attempts.ts what follows and dispatches it again.
+ * One coarse sweep serves every time limit; it runs only while something is open, so an idle client keeps no process alive.
  * INVARIANT: every submitted operation ends exactly once, at the latest one sweep after its deadline.
+ * INVARIANT: operations and their bytes are bounded; what is beyond is refused before anything is sent (G9).
  */
+
 import { type Clock, every, systemClock } from '../../common/clock.ts';
 import { assert, type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import { partitionOf } from '../../common/hash.ts';
-import { describe, fromFailure, makeHello, type Reply } from '../../wire/protocol/index.ts';
-import { Admission } from '../admission.ts';
+import { CLIENT_AT_ONCE, CLIENT_AT_ONCE_BYTES, OVERLOADED_RETRY_AFTER_MS } from '../../common/limits.ts';
+import { describe, fromFailure, type Reply } from '../../wire/protocol/index.ts';
+import type { OperationSpec } from '../calls/index.ts';
+import { AbortListeners } from './abort-listeners.ts';
 import * as attempts from './attempts.ts';
+import { Backlog, weightOf } from './backlog.ts';
 import { ClusterFacts } from './cluster-facts.ts';
-import type { EngineOptions } from '../engine-options.ts';
+import { SequenceWindows } from './dedup.ts';
+import { Dialer, type DialOptions } from './dialer.ts';
+import { DirectRoutes } from './direct.ts';
 import type { ClientReporter } from './events.ts';
 import { Hedging, isOverdue, isSlow } from './hedging.ts';
-import { Link, type LinkOwner, type LinkSink, type Transport } from './lane.ts';
-import { collectRows, Operation, type OperationSpec, resultOf } from './operation.ts';
+import type { HistoryRecorder } from './history.ts';
+import { HotKeys } from './hot-keys.ts';
+import type { Lane } from './lane.ts';
+import { attemptTimeMs, Operation } from './operation.ts';
 import { ReadyWaiters } from './ready-waiters.ts';
-import { attemptTimeMs, RetryBudget, retryClass } from './retry-policy.ts';
+import { RetryBudget, type RetryOptions, retryClass } from './retry-policy.ts';
+import { RoutedRoutes } from './routed.ts';
 import type { Routes, RoutesHost } from './routes.ts';
-import { SaltedGets } from '../salted-gets.ts';
-import { SequenceWindows } from '../sequence-windows.ts';
-import { SpreadIncrements } from './hot-keys.ts';
-import { isTraced, traced } from './tracing.ts';
+import { TRACE_CHANNELS, traced } from './tracing.ts';
 
 /** Granularity of all time limits, in ms. */
 const SWEEP_MS = 20;
@@ -32,110 +38,173 @@ const ROUTE_POLL_MS = 200;
 /** Most of an attempt's time, ms, that is kept back, so that the server's own answer arrives first. */
 const ANSWER_MARGIN_MS = 50;
 
-/** The operations of one client. */
-export class Engine implements RoutesHost, LinkSink {
-  readonly transport: Transport;
-  readonly recorder: EngineOptions['recorder'];
+/** What a runner is given. */
+export interface RunnerOptions extends DialOptions {
+  readonly mode: 'routed' | 'direct';
+  readonly endpoints: readonly string[];
   readonly reporter: ClientReporter;
-  readonly clientId: Uint8Array;
-  readonly connectTimeoutMs: number;
-  readonly cluster: ClusterFacts;
-  readonly salted = new SaltedGets();
-  readonly #spread = new SpreadIncrements();
-  readonly random = (): number => this.#clock.random();
-  readonly now = (): number => this.#clock.now();
+  readonly recorder: Pick<HistoryRecorder, 'clock' | 'succeeded' | 'failed'> | null;
+  readonly retry: RetryOptions;
+  /** Names the deduplication sessions of writes that wait for every voter (dedup.ts). */
+  readonly ackAllClientId: Uint8Array;
+  readonly operationsMax: number;
+  readonly operationBytesMax: number;
+  /** 0 or absent: nothing waits for its turn. */
+  readonly waitingBytesMax?: number;
+  /** Default: the process's. */
+  readonly clock?: Clock;
+}
+
+function overloaded(text: string): RingkeepError {
+  return new RingkeepError('OVERLOADED', text, 'not_applied', { retryAfterMs: OVERLOADED_RETRY_AFTER_MS });
+}
+
+function hasSubscribers(channel: (typeof TRACE_CHANNELS)[number]): boolean {
+  return channel.hasSubscribers;
+}
+
+/** The operations of one client. */
+export class OperationRunner {
+  readonly cluster = new ClusterFacts();
+  readonly #options: RunnerOptions;
   readonly #clock: Clock;
-  readonly #options: EngineOptions;
+  readonly #random = (): number => this.#clock.random();
+  readonly #dialer: Dialer;
   readonly #routes: Routes;
   readonly #budget: RetryBudget;
-  readonly #windows: SequenceWindows;
+  readonly #windows: SequenceWindows<Operation>;
   readonly #hedging = new Hedging();
-  readonly #admission: Admission;
-  readonly #parked = new Set<Operation>();
-  readonly #links = new Set<Link>();
-  #sweeping: (() => void) | null = null;
+  readonly #hotKeys = new HotKeys();
   readonly #ready = new ReadyWaiters();
+  readonly #aborts = new AbortListeners((operation) => this.#cancel(operation));
+  /** Operations that wait to begin, in a burst. */
+  readonly #backlog: Backlog;
+  /** Those that have begun and not ended. */
+  readonly #inFlight = new Set<Operation>();
+  #inFlightBytes = 0;
+  /** Those of them that wait for a route or a retry. */
+  readonly #parked = new Set<Operation>();
+  #sweeping: (() => void) | null = null;
   #closing = false;
   #destroyed = false;
-  #closed: (() => void)[] = [];
 
-  constructor(options: EngineOptions, routes: (host: RoutesHost) => Routes) {
+  constructor(options: RunnerOptions) {
+    const { mode, endpoints, reporter, clock = systemClock } = options;
     this.#options = options;
-    this.recorder = options.recorder;
-    this.#clock = options.clock ?? systemClock;
-    this.transport = options.transport;
-    this.reporter = options.reporter;
-    this.clientId = options.clientId;
-    this.#windows = new SequenceWindows(options.wholeClientId);
-    this.connectTimeoutMs = options.connectTimeoutMs;
-    this.cluster = new ClusterFacts(options.valueBytesMax);
+    this.#clock = clock;
+    this.#windows = new SequenceWindows(options.ackAllClientId);
     this.#budget = new RetryBudget(options.retry);
-    this.#admission = new Admission(options, {
+    this.#backlog = new Backlog({
       partitions: () => this.cluster.partitions,
-      isWhole: (operation) => this.#windows.isWhole(operation),
+      waitsForAll: (operation) => this.#windows.waitsForAll(operation),
       begin: (operation, now) => this.#begin(operation, now),
       expire: (operation) => this.#expire(operation),
-      cancel: (operation) => this.#cancel(operation),
     });
-    this.#routes = routes(this);
+    this.#dialer = new Dialer(options, this.cluster, {
+      sending: (operation) => this.#sending(operation),
+      answered: (operation, reply) => this.#answered(operation, reply),
+      failed: (operation, error) => this.#failed(operation, error),
+      returned: (operation) => this.#returned(operation),
+    });
+    const host: RoutesHost = {
+      dialer: this.#dialer,
+      reporter,
+      cluster: this.cluster,
+      random: this.#random,
+      now: () => clock.now(),
+      wake: (partition) => this.#wake(partition),
+      moved: (leaders) => this.#moved(leaders),
+      fatal: (error) => this.#fatal(error),
+    };
+    this.#routes =
+      mode === 'routed'
+        ? new RoutedRoutes(host, endpoints)
+        : new DirectRoutes(host, endpoints, this.#hotKeys);
   }
 
   /** Operations that have not ended. */
-  get open(): ReadonlySet<Operation> {
-    return new Set([...this.#admission.underWay, ...this.#admission.backlog.waiting()]);
+  get open(): Operation[] {
+    return [...this.#inFlight, ...this.#backlog.waiting()];
+  }
+
+  get #isIdle(): boolean {
+    return this.#inFlight.size === 0 && this.#backlog.size === 0;
   }
 
   // ------------------------------------------------------------ from the caller
 
-  /**
-   * Starts an operation; the promise settles with the result of its shape, or a RingkeepError with code and
-   * outcome.
-   */
-  submit<T>(spec: OperationSpec): Promise<T> {
+  /** Starts an operation; the promise settles with its result, or a RingkeepError with code and outcome. */
+  submit<T>(spec: OperationSpec<T>): Promise<T> {
     const operation = new Operation(spec);
     const promise = new Promise<T>((resolve, reject) => {
       operation.resolve = resolve as (result: unknown) => void;
       operation.reject = reject;
     });
-    if (isTraced()) return traced(operation, promise, this);
+    if (TRACE_CHANNELS.some(hasSubscribers)) return traced(operation, promise, () => this.start(operation));
     this.start(operation);
     return promise;
   }
 
   /** Starts an operation whose `resolve` and `reject` are set; one of them is called once. */
   start(operation: Operation): void {
-    const refusal = this.#refusal(operation);
+    const waits = this.#hasToWait(operation);
+    const refusal = this.#refusal(operation, waits);
     if (refusal !== null) {
       operation.state = 'ended';
       operation.reject(refusal);
       return;
     }
-    if (this.recorder !== null) operation.calledAt = this.recorder.clock();
+    operation.calledAt = this.#options.recorder?.clock() ?? 0;
     this.#startSweep();
-    this.#admission.add(operation, this.now());
+    if (operation.spec.signal !== null) this.#aborts.add(operation.spec.signal, operation);
+    if (waits) this.#backlog.add(operation, this.#clock.now());
+    else this.#begin(operation, this.#clock.now());
+  }
+
+  #hasToWait({ spec }: Operation): boolean {
+    const isBusy =
+      this.#backlog.size > 0 ||
+      this.#inFlight.size >= CLIENT_AT_ONCE ||
+      this.#inFlightBytes >= CLIENT_AT_ONCE_BYTES;
+    // Questions of watches are open for long, and take turns of their own.
+    return isBusy && Boolean(this.#options.waitingBytesMax) && spec.kind !== 'watch';
   }
 
   #begin(operation: Operation, now: number): void {
-    this.#budget.earn();
-    if (operation.isAnywhere) this.#hedging.earn();
+    this.#inFlight.add(operation);
+    this.#inFlightBytes += operation.bytes;
+    if (this.#budget.isDrawn) this.#budget.earn();
+    if (operation.isReplicaRead) this.#hedging.earn();
     this.#dispatch(operation, now);
   }
 
-  #refusal(operation: Operation): RingkeepError | null {
+  /** Returns why an operation cannot be taken; null: it can. */
+  #refusal(operation: Operation, waits: boolean): RingkeepError | null {
     if (this.#closing) return new RingkeepError('CLOSED', 'the client is closed');
     if (operation.spec.signal?.aborted) return attempts.cancelledError(operation);
-    return this.#admission.refusal(operation);
+    const { operationsMax, operationBytesMax, waitingBytesMax = 0 } = this.#options;
+    if (waits) {
+      if (this.#backlog.bytes + weightOf(operation) <= waitingBytesMax) return null;
+      return overloaded(
+        `${this.#backlog.size} operations wait in this client, and waitingBytesMax is ${waitingBytesMax}: await some first, or raise it`,
+      );
+    }
+    const { size } = this.#inFlight;
+    const bytes = this.#inFlightBytes;
+    if (size === 0 || (size < operationsMax && bytes + operation.bytes <= operationBytesMax)) return null;
+    return overloaded(`${size} operations with ${bytes} bytes are open in this client`);
   }
 
   #cancel(operation: Operation): void {
-    this.#withdraw(operation);
+    operation.withdraw();
     this.#fail(operation, attempts.cancelledError(operation));
   }
 
-  /** Resolves when operations can be sent; rejects with what prevents it, at the latest at `deadline`. */
-  async ready(deadline: number): Promise<void> {
+  /** Resolves when operations can be sent; rejects with what prevents it, at the latest after `timeoutMs`. */
+  async ready(timeoutMs: number): Promise<void> {
+    const deadline = this.#clock.now() + timeoutMs;
     if (this.#closing) throw new RingkeepError('CLOSED', 'the client is closed');
-    if (this.#routes.ready(this.now())) return;
+    if (this.#routes.ready(this.#clock.now())) return;
     this.#startSweep();
     await this.#ready.wait(deadline);
   }
@@ -143,11 +212,8 @@ export class Engine implements RoutesHost, LinkSink {
   /** Takes no new operations, waits for the open ones to end, then ends all connections. Never rejects. */
   close(): Promise<void> {
     this.#closing = true;
-    if (this.#admission.isEmpty) this.destroy();
-    return new Promise((resolve) => {
-      if (this.#destroyed && this.#links.size === 0) resolve();
-      else this.#closed.push(resolve);
-    });
+    if (this.#isIdle) this.destroy();
+    return this.#dialer.whenClosed();
   }
 
   /** Ends everything now: open operations get CLOSED, writes that were sent with outcome unknown. */
@@ -156,50 +222,19 @@ export class Engine implements RoutesHost, LinkSink {
     this.#closing = true;
     this.#destroyed = true;
     for (const operation of this.open) {
-      this.#withdraw(operation);
-      this.#fail(
-        operation,
-        attempts.restate(operation, 'CLOSED', 'the client was closed', operation.lastError),
-      );
+      operation.withdraw();
+      this.#failWith(operation, 'CLOSED', 'the client was closed', operation.lastError);
     }
     this.#ready.rejectAll(new RingkeepError('CLOSED', 'the client is closed'));
     this.#stopSweep();
     this.#routes.close();
-    for (const link of this.#links) link.close();
-    this.#finishClose();
-  }
-
-  #finishClose(): void {
-    if (!this.#destroyed || this.#links.size > 0) return;
-    for (const resolve of this.#closed) resolve();
-    this.#closed = [];
+    this.#dialer.close();
   }
 
   // ------------------------------------------------------------ from the routes
 
-  openLink(address: string, expectedNode: string, owner: LinkOwner): Link {
-    const hello = makeHello({
-      role: 'client',
-      clusterId: this.cluster.clusterId,
-      clientId: this.clientId,
-      expectedNode,
-    });
-    const tracked: LinkOwner = {
-      linkOpened: (link, welcome) => owner.linkOpened(link, welcome),
-      linkDraining: (link) => owner.linkDraining(link),
-      linkEnded: (link, error) => {
-        this.#links.delete(link);
-        owner.linkEnded(link, error);
-        this.#finishClose();
-      },
-    };
-    const link = new Link(this.transport, address, hello, this.connectTimeoutMs, tracked, this);
-    this.#links.add(link);
-    return link;
-  }
-
-  wake(partition?: number): void {
-    const now = this.now();
+  #wake(partition?: number): void {
+    const now = this.#clock.now();
     if (this.#ready.size > 0 && this.#routes.ready(now)) this.#ready.resolveAll();
     for (const operation of [...this.#parked]) {
       if (!operation.wakeable || operation.state !== 'parked') continue;
@@ -208,151 +243,159 @@ export class Engine implements RoutesHost, LinkSink {
     }
   }
 
-  moved(leaders: ReadonlyMap<number, string>): void {
-    for (const operation of [...this.#admission.underWay]) {
+  #moved(leaders: ReadonlyMap<number, string>): void {
+    for (const operation of [...this.#inFlight]) {
       const leader = leaders.get(operation.askedPartition);
       const isThere = operation.state === 'sent' || operation.state === 'queued';
       const isLeft =
-        isThere && !operation.isAnywhere && operation.keeper === '' && operation.link?.address !== leader;
+        isThere &&
+        !operation.isReplicaRead &&
+        operation.viewNode === '' &&
+        operation.lane?.address !== leader;
       if (leader !== undefined && isLeft)
         this.#abandonAttempt(operation, 'NOT_LEADER', 'another node leads now');
     }
   }
 
-  fatal(error: RingkeepError): void {
+  #fatal(error: RingkeepError): void {
     this.#ready.rejectAll(error);
-    for (const operation of [...this.#parked, ...this.#admission.backlog.waiting()]) {
+    for (const operation of [...this.#parked, ...this.#backlog.waiting()]) {
       if (operation.state !== 'parked') continue;
-      this.#fail(operation, attempts.restate(operation, error.code, describe(error), error));
+      this.#failWith(operation, error.code, describe(error), error);
     }
   }
 
-  // ------------------------------------------------------------ from the links
+  // ------------------------------------------------------------ from the lanes
 
-  sending(operation: Operation): number {
-    const now = this.now();
+  #sending(operation: Operation): number {
+    const now = this.#clock.now();
     const remainingMs = operation.deadline - now;
-    const whole = operation.isWhole || operation.range !== null;
+    const whole = operation.waitsForAll || operation.range !== null;
     const usualMs = attemptTimeMs(this.#options.retry, remainingMs, whole);
     // In a burst a late answer stands in a queue, which another attempt would only make longer.
-    const attemptMs = this.#admission.backlog.size > 0 ? Math.max(usualMs, remainingMs / 2) : usualMs;
+    const attemptMs = this.#backlog.size > 0 ? Math.max(usualMs, remainingMs / 2) : usualMs;
     operation.attemptDeadline = now + attemptMs;
     operation.sentAt = now;
     operation.isHedged = false;
     // That of an attempt before: this one may get its own.
-    this.#dropHedge(operation);
+    operation.dropHedge();
     return Math.max(1, Math.floor(attemptMs - Math.min(ANSWER_MARGIN_MS, attemptMs / 10)));
   }
 
-  answered(asked: Operation, reply: Reply): void {
-    if (reply.rows) collectRows(asked, reply);
+  #answered(asked: Operation, reply: Reply): void {
+    if (reply.rows) asked.collect(reply.rows);
     if (!reply.end) return;
-    if (reply.failure) return this.failed(asked, fromFailure(reply.failure));
+    if (reply.failure) return this.#failed(asked, fromFailure(reply.failure));
     const operation = asked.hedgeOf ?? asked;
     if (operation !== asked) {
-      this.#withdraw(operation);
+      operation.withdraw();
       asked.endHedge();
     }
-    if (this.#spread.isClosed(operation, reply.receipt, this.now())) return this.#startOver(operation);
+    if (operation.isSpreadable && this.#hotKeys.isClosed(operation, reply.receipt, this.#clock.now()))
+      return this.#startOver(operation);
     this.#note(operation, asked, reply);
     let result: unknown;
     try {
-      result = resultOf(operation, reply);
+      result = operation.spec.resultOf(reply, operation);
     } catch (error) {
       assert(error instanceof RingkeepError, `reading an answer threw ${String(error)}`);
       this.#fail(operation, attempts.restate(operation, error.code, describe(error), error, error.outcome));
-      return this.#admission.answered(operation, this.now);
+      return this.#passTurn(operation);
     }
     this.#end(operation);
-    this.recorder?.succeeded(operation, result, reply);
+    this.#options.recorder?.succeeded(operation, result, reply);
     operation.resolve(result);
-    this.#admission.answered(operation, this.now);
+    this.#passTurn(operation);
   }
 
   /** Takes from an answer what later operations go by. `asked` is the attempt that was answered. */
-  #note(operation: Operation, asked: Operation, { receipt, value }: Reply): void {
+  #note(operation: Operation, asked: Operation, reply: Reply): void {
+    const { receipt, value } = reply;
     const { sequences, spec, sentAt } = operation;
     const { session } = spec;
-    const now = this.now();
+    const now = this.#clock.now();
     if (receipt) {
       if (!receipt.conditionFailed) this.#windows.told(operation, receipt.durability);
       sequences?.observe(receipt.logTime);
-      this.#spread.note(operation, receipt, now);
       if (operation.saltSet > 0) operation.noteCommitted(receipt.version);
       else session?.wrote(receipt);
     }
-    if (value) {
-      session?.read(value, asked.get);
-      this.salted.note(asked, value, now);
-    }
+    if (value) session?.read(value, asked.get);
+    if (asked.isSpreadable) this.#hotKeys.note(asked, reply, now);
     if (asked.isHedgeable) this.#hedging.answered(now - sentAt);
   }
 
-  failed(operation: Operation, error: RingkeepError): void {
-    const goesHome = this.salted.isHomeward(operation, error);
+  #failed(operation: Operation, error: RingkeepError): void {
+    const goesHome = operation.isSpreadable && this.#hotKeys.goesHome(operation, error);
     if (operation.hedgeOf !== null) return operation.endHedge();
-    const now = this.now();
+    const now = this.#clock.now();
     operation.rows = null;
     if (goesHome) return this.#dispatch(operation, now);
     if (error.code === 'NO_QUORUM') this.#routes.doubt(now);
     if (error.code === 'ACK_NOT_REACHED') this.#windows.told(operation, 'all');
     if (error.outcome === 'applied' && error.version !== undefined) operation.noteCommitted(error.version);
     const redirect = error.code === 'NOT_LEADER' && this.#routes.reroute(operation, error);
-    operation.leaveLink();
-    const verdict = attempts.judge(operation, error, {
-      retry: this.#options.retry,
-      budget: this.#budget,
-      random: this.random,
-      now,
-      redirect,
-    });
-    operation.trace?.judged(error, verdict);
+    operation.lane = null;
+    operation.state = 'parked';
+    const context = { retry: this.#options.retry, budget: this.#budget, random: this.#random, now, redirect };
+    this.#follow(attempts.judge(operation, error, context), operation, error, now);
+  }
+
+  #follow(verdict: attempts.Verdict, operation: Operation, error: RingkeepError, now: number): void {
+    if (verdict.kind === 'end') {
+      this.#fail(operation, verdict.error);
+      if (retryClass(error.code) === 'never') this.#passTurn(operation);
+      return;
+    }
+    operation.trace?.retried(error, verdict.kind === 'later' ? verdict.delayMs : 0);
     // Who was told of it may have aborted it.
     if (operation.state === 'ended') return;
-    switch (verdict.kind) {
-      case 'end':
-        this.#fail(operation, verdict.error);
-        if (retryClass(error.code) === 'never') this.#admission.answered(operation, this.now);
-        break;
-      case 'renew':
-        this.#windows.renew(operation);
-        this.#dispatch(operation, now);
-        break;
-      case 'resend':
-        this.#dispatch(operation, now);
-        break;
-      case 'later':
-        this.#park(operation, now + verdict.delayMs, verdict.wakeable);
-        break;
-    }
+    if (verdict.kind === 'renew') this.#windows.renew(operation);
+    if (verdict.kind === 'later') this.#park(operation, now + verdict.delayMs, verdict.wakeable);
+    else this.#dispatch(operation, now);
   }
 
-  returned(operation: Operation): void {
+  /** An answer of the cluster has ended an operation: if that has waited for its turn, the next ones may have theirs. */
+  #passTurn(operation: Operation): void {
+    if (operation.queue !== null) this.#backlog.answered(operation, operation.queue, this.#clock.now());
+  }
+
+  #returned(operation: Operation): void {
     if (operation.hedgeOf !== null) operation.endHedge();
-    else this.#dispatch(operation, this.now());
+    else this.#dispatch(operation, this.#clock.now());
   }
 
+  // ------------------------------------------------------------ on the way
+
+  /** Sends the next attempt, or lets the operation wait for what that needs: a route, a sequence. */
   #dispatch(operation: Operation, now: number): void {
     if (operation.partition < 0 && this.cluster.partitions > 0 && !this.#locate(operation)) return;
-    if (this.salted.mark(operation, now)) this.#hedging.earn();
-    const link = this.#route(operation, now);
-    if (link === null) return this.#park(operation, now + ROUTE_POLL_MS, true);
+    if (operation.isSpreadable && this.#hotKeys.mark(operation, now)) this.#hedging.earn();
+    const lane = this.#route(operation, now);
+    if (lane === null) return this.#park(operation, now + ROUTE_POLL_MS, true);
     this.#parked.delete(operation);
     if (operation.partition < 0 && !this.#locate(operation)) return;
-    const problem = attempts.uncertainError(operation) ?? attempts.unknownError(operation, link);
-    if (problem !== null) return this.#fail(operation, problem);
+    const { kind, level, session } = operation.spec;
+    if (level === 'READ_SESSION' && session?.hasForgotten(operation.partition)) {
+      const text = 'writes that were acknowledged at leader before several failovers may be lost';
+      return this.#failWith(operation, 'WRITE_LOST', text);
+    }
+    if (!lane.knows(operation)) {
+      const text = `${lane.address} speaks an earlier protocol, which has no such ${kind}`;
+      return this.#failWith(operation, 'VERSION_MISMATCH', text);
+    }
     if (operation.isDeduplicated) {
       if (!this.#windows.admit(operation)) return;
       if (!operation.sequences!.pin(operation))
-        return this.#fail(operation, attempts.sessionLostError(operation));
+        return this.#fail(operation, attempts.dedupLostError(operation));
     }
-    link.enqueue(operation);
+    lane.enqueue(operation);
   }
 
   /** An increment is pinned to a sub-counter by its first attempt only: while there is no way to it, it goes home. */
-  #route(operation: Operation, now: number): Link | null {
-    const link = this.#routes.route(operation, now);
-    if (operation.saltSet === 0 || link?.knows(operation)) return link;
+  #route(operation: Operation, now: number): Lane | null {
+    const lane = this.#routes.defaultLane ?? this.#routes.route(operation, now);
+    if (operation.saltSet === 0 || lane?.knows(operation)) return lane;
     if (!operation.isUntried) return null;
     operation.startOver();
     return this.#routes.route(operation, now);
@@ -363,11 +406,11 @@ export class Engine implements RoutesHost, LinkSink {
     const { range, spec } = operation;
     operation.partition = range === null ? partitionOf(spec.key, this.cluster.partitions) : range.partition;
     if (operation.partition < this.cluster.partitions) {
-      this.#spread.aim(operation, this.now(), this.random);
+      if (operation.isSpreadable) this.#hotKeys.aim(operation, this.#clock.now(), this.#random);
       return true;
     }
     const text = `partition ${operation.partition} is not below ${this.cluster.partitions}`;
-    this.#fail(operation, attempts.restate(operation, 'INVALID_ARGUMENT', text, null));
+    this.#failWith(operation, 'INVALID_ARGUMENT', text);
     return false;
   }
 
@@ -375,7 +418,7 @@ export class Engine implements RoutesHost, LinkSink {
   #startOver(operation: Operation): void {
     this.#releaseSequence(operation);
     operation.startOver();
-    this.#dispatch(operation, this.now());
+    this.#dispatch(operation, this.#clock.now());
   }
 
   #park(operation: Operation, wakeAt: number, wakeable: boolean): void {
@@ -385,57 +428,53 @@ export class Engine implements RoutesHost, LinkSink {
     this.#parked.add(operation);
   }
 
-  /** Takes the operation back from wherever it is. What was sent is lost, its answer no longer wanted. */
-  #withdraw(operation: Operation): void {
-    if (operation.state === 'sent') operation.noteLost();
-    operation.link?.abandon(operation);
+  /** Fails an operation with the outcome over all its attempts. */
+  #failWith(operation: Operation, code: ErrorCode, text: string, cause: unknown = null): void {
+    this.#fail(operation, attempts.restate(operation, code, text, cause));
   }
 
   #fail(operation: Operation, error: RingkeepError): void {
     this.#end(operation);
     if (error.code === 'WRITE_LOST')
       operation.spec.session?.lost(operation.partition, error.epoch ?? 0, operation.get);
-    this.recorder?.failed(operation, error);
+    this.#options.recorder?.failed(operation, error);
     operation.reject(error);
   }
 
   /** Asks a second voter for what the first one has not answered for a while. The first answer of both counts. */
   #hedge(operation: Operation, now: number): void {
     const hedge = operation.createHedge();
-    const link = this.#routes.route(hedge, now);
-    if (link === null || !this.#hedging.take()) return;
+    const lane = this.#routes.route(hedge, now);
+    if (lane === null || !this.#hedging.take()) return;
     operation.hedge = hedge;
     operation.isHedged = true;
-    link.enqueue(hedge);
-  }
-
-  /** Its answer is not wanted any more. */
-  #dropHedge({ hedge }: Operation): void {
-    if (hedge === null) return;
-    this.#withdraw(hedge);
-    hedge.endHedge();
+    lane.enqueue(hedge);
   }
 
   #end(operation: Operation): void {
     assert(operation.state !== 'ended', 'an operation ends once');
-    this.#dropHedge(operation);
+    operation.dropHedge();
     operation.state = 'ended';
-    operation.link = null;
-    this.#admission.remove(operation);
+    operation.lane = null;
+    if (this.#inFlight.delete(operation)) this.#inFlightBytes -= operation.bytes;
+    if (operation.queue !== null) this.#backlog.remove(operation, operation.queue);
+    if (operation.spec.signal !== null) this.#aborts.remove(operation.spec.signal, operation);
     this.#parked.delete(operation);
     if (operation.isDeduplicated) this.#releaseSequence(operation);
-    if (this.#closing && this.#admission.isEmpty) setImmediate(() => this.destroy());
+    if (this.#closing && this.#isIdle) setImmediate(() => this.destroy());
   }
 
   #releaseSequence(operation: Operation): void {
     if (!this.#windows.release(operation) || this.#destroyed) return;
-    const now = this.now();
+    const now = this.#clock.now();
     for (;;) {
       const waiting = this.#windows.next(operation);
       if (waiting === null) return;
       this.#dispatch(waiting, now);
     }
   }
+
+  // ------------------------------------------------------------ time limits
 
   #startSweep(): void {
     this.#sweeping ??= every(this.#clock, SWEEP_MS, () => this.#sweep());
@@ -447,9 +486,9 @@ export class Engine implements RoutesHost, LinkSink {
   }
 
   #sweep(): void {
-    const now = this.now();
-    this.#admission.sweep(now);
-    for (const operation of this.#admission.underWay) {
+    const now = this.#clock.now();
+    this.#backlog.sweep(now, this.#inFlight);
+    for (const operation of this.#inFlight) {
       if (now >= operation.deadline) this.#expire(operation);
       else if (operation.state === 'sent' && now >= operation.attemptDeadline)
         this.#abandonAttempt(operation, 'DEADLINE_EXCEEDED', 'no answer to this attempt');
@@ -462,11 +501,11 @@ export class Engine implements RoutesHost, LinkSink {
       this.#routes.ready(now);
       this.#ready.expire(now, this.#routes.trouble());
     }
-    if (this.#admission.isEmpty && this.#ready.size === 0) this.#stopSweep();
+    if (this.#isIdle && this.#ready.size === 0) this.#stopSweep();
   }
 
   #expire(operation: Operation): void {
-    this.#withdraw(operation);
+    operation.withdraw();
     const trouble = operation.attempt === 0 ? this.#unreached() : null;
     this.#fail(operation, attempts.deadlineError(operation, trouble, this.#routes.obstacle(operation)));
   }
@@ -474,15 +513,15 @@ export class Engine implements RoutesHost, LinkSink {
   /** What keeps the client from sending anything: also that nobody has answered at all yet. */
   #unreached(): RingkeepError | null {
     const trouble = this.#routes.trouble();
-    if (trouble !== null || this.#routes.ready(this.now())) return trouble;
+    if (trouble !== null || this.#routes.ready(this.#clock.now())) return trouble;
     return new RingkeepError('UNAVAILABLE', 'no address of the cluster has answered yet');
   }
 
   /** Gives an unanswered attempt up and sends another one with the same request id. */
   #abandonAttempt(operation: Operation, code: ErrorCode, text: string): void {
     const outcome = operation.isWrite && operation.state === 'sent' ? 'unknown' : 'not_applied';
-    this.#withdraw(operation);
-    this.#dropHedge(operation);
-    this.failed(operation, new RingkeepError(code, text, outcome));
+    operation.withdraw();
+    operation.dropHedge();
+    this.#failed(operation, new RingkeepError(code, text, outcome));
   }
 }

@@ -29,12 +29,6 @@ export class TopologyView {
   readonly #nodes = new Map<string, NodeRecord>();
   readonly #records = new Map<number, PartitionRecord>();
   readonly #hints = new Map<number, Hint>();
-  #revision = 0;
-
-  /** Revision of the last topology taken. */
-  get revision(): number {
-    return this.#revision;
-  }
 
   /** Client addresses of all nodes, those alive first. */
   addresses(): string[] {
@@ -45,7 +39,6 @@ export class TopologyView {
 
   /** Takes a pushed topology; returns the partitions whose leader may have changed. */
   apply(topology: Topology): number[] {
-    this.#revision = topology.revision;
     if (topology.full) this.#nodes.clear();
     for (const node of topology.nodes) noteNode(this.#nodes, node);
     const changed: number[] = [];
@@ -89,12 +82,8 @@ export class TopologyView {
 
   /** Returns where the voters of a partition are, those alive. */
   votersOf(partition: number): Target[] {
-    const nodes = (this.#records.get(partition)?.voters ?? []).map(({ node }) => this.#nodes.get(node));
-    return nodes.flatMap((node) =>
-      node?.alive === true && node.clientAddress !== ''
-        ? [{ node: node.id, address: node.clientAddress }]
-        : [],
-    );
+    const voters = this.#records.get(partition)?.voters ?? [];
+    return voters.flatMap(({ node }) => (this.#nodes.get(node)?.alive ? (this.targetOf(node) ?? []) : []));
   }
 
   /** Says which voters of a partition without a leader are missing for a quorum; empty when none are, or it is led. */

@@ -9,7 +9,12 @@ import { inspect } from 'node:util';
 import { compileFunction } from 'node:vm';
 import { afterEach, describe, expect, it } from 'vitest';
 import { clientFor, endOf, errorOf, until } from '../../../test/support/client-fixtures.ts';
-import { refusal, ScriptedNetwork, ScriptedServer, StoreModel } from '../../../test/support/client-network.ts';
+import {
+  refusal,
+  ScriptedNetwork,
+  ScriptedServer,
+  StoreModel,
+} from '../../../test/support/client-network.ts';
 import type { AttemptTrace, OperationTrace, RetryTrace } from './tracing.ts';
 
 const PARENT = '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01';

@@ -7,11 +7,7 @@
 import { AsyncResource } from 'node:async_hooks';
 import { channel, tracingChannel } from 'node:diagnostics_channel';
 import type { Outcome, RingkeepError } from '../../common/errors.ts';
-import type { Verdict } from './attempts.ts';
-import type { Engine } from './runner.ts';
-import { ackOf, levelOf } from './history.ts';
-import type { Operation } from './operation.ts';
-import type { Ack, ReadLevel } from '../calls/options.ts';
+import { ACKS, type Ack, levelNamed, type OperationSpec, READS, type ReadLevel } from '../calls/index.ts';
 
 /** An operation, as subscribers of `tracing:ringkeep:operation:*` see it: one object for all of its events. */
 export interface OperationTrace {
@@ -71,7 +67,23 @@ const operations = tracingChannel<unknown, OperationTrace>('ringkeep:operation')
 const attempts = channel('ringkeep:attempt');
 const retries = channel('ringkeep:retry');
 
+/** While none of these has a subscriber, operations are not `traced`. */
+export const TRACE_CHANNELS: readonly { readonly hasSubscribers: boolean }[] = [
+  operations,
+  attempts,
+  retries,
+];
+
 const TRACE_PARENT = /^[\da-f]{2}-[\da-f]{32}-[\da-f]{16}-[\da-f]{2}$/;
+
+/** What is told of an operation. */
+interface Traced {
+  readonly spec: OperationSpec;
+  readonly isWrite: boolean;
+  readonly bytes: number;
+  readonly partition: number;
+  trace: Trace | null;
+}
 
 /** The trace of one operation while it is open. */
 export class Trace {
@@ -89,26 +101,25 @@ export class Trace {
   }
 
   /** A request was sent. */
-  sent({ partition, hedgeOf }: Operation, address: string): void {
+  sent(partition: number, address: string, isHedge: boolean): void {
     const operation = this.#told;
     operation.partition = partition;
     operation.attempts += 1;
     operation.address = address;
     if (!attempts.hasSubscribers) return;
-    const attempt: AttemptTrace = { operation, address, isHedge: hedgeOf !== null };
+    const attempt: AttemptTrace = { operation, address, isHedge };
     this.#caller.runInAsyncScope(attempts.publish, attempts, attempt);
   }
 
-  /** An attempt has failed, and this is what follows. */
-  judged(error: RingkeepError, verdict: Verdict): void {
-    if (!retries.hasSubscribers || verdict.kind === 'end') return;
-    const delayMs = verdict.kind === 'later' ? verdict.delayMs : 0;
+  /** An attempt has failed, and another one follows. */
+  retried(error: RingkeepError, delayMs: number): void {
+    if (!retries.hasSubscribers) return;
     const retry: RetryTrace = { operation: this.#told, error, delayMs };
     this.#caller.runInAsyncScope(retries.publish, retries, retry);
   }
 
   /** It has ended; `error`: it has failed. */
-  ended({ partition }: Operation, error: RingkeepError | null): void {
+  ended({ partition }: Traced, error: RingkeepError | null): void {
     const operation = this.#told;
     if (partition >= 0) operation.partition = partition;
     operation.outcome = error === null ? 'ok' : error.outcome;
@@ -121,28 +132,19 @@ export class Trace {
   }
 }
 
-/** Whether anybody wants to know of operations. */
-export function isTraced(): boolean {
-  return operations.hasSubscribers || attempts.hasSubscribers || retries.hasSubscribers;
-}
-
 /**
  * Starts an operation and tells of it. Returns what its caller waits for: `promise`, after the last events. As `tracePromise` of Node.js does
  * it, but for the result, which would have the value in it.
  */
-export function traced<T>(
-  operation: Operation,
-  promise: Promise<T>,
-  engine: Pick<Engine, 'start'>,
-): Promise<T> {
+export function traced<T>(operation: Traced, promise: Promise<T>, start: () => void): Promise<T> {
   const { kind, keyspace, batch, level, ack } = operation.spec;
   const told: OperationTrace = {
     kind,
     keyspace,
     bytes: operation.bytes,
     batchSize: batch?.length ?? 1,
-    read: kind === 'get' ? (levelOf(level).level ?? 'linearizable') : null,
-    ack: operation.isWrite ? (ackOf(ack).ack ?? null) : null,
+    read: kind === 'get' ? levelNamed(READS, level)! : null,
+    ack: operation.isWrite ? (levelNamed(ACKS, ack) ?? null) : null,
     traceParent: '',
     partition: null,
     attempts: 0,
@@ -152,7 +154,7 @@ export function traced<T>(
   return operations.start.runStores(told, () => {
     const trace = new Trace(told);
     operation.trace = trace;
-    engine.start(operation);
+    start();
     operations.end.publish(told);
     return promise.then(
       (result) => {

@@ -1,27 +1,33 @@
 /**
  * The calls for many keys: `getMany`, `putMany`, `deleteMany` and `clear`. Each key is an operation of its own, a bounded number of them at
- * once (many.ts); there is no transaction around them.
+ * once (concurrency.ts); there is no transaction around them.
  * INVARIANT: nothing is deleted that was not named: text is no list of keys, and a missing prefix is not the empty one.
  */
 import { isUint8Array } from 'node:util/types';
 import { RingkeepError } from '../../common/errors.ts';
 import { describe } from '../../wire/protocol/index.ts';
-import type { Keyspace } from '../api/keyspace.ts';
-import type { Key, PutResult } from './context.ts';
-import { inTurn } from './concurrency.ts';
 import {
   type CallOptions,
   checkAck,
   checkNames,
-  checkTimeout,
-  LIVING_NAMES,
+  invalid,
+  type Key,
   type LivingOptions,
-  READ_NAMES,
+  OPTION_NAMES,
   type ReadOptions,
-  WRITE_NAMES,
+  type Receipt,
+  timeoutOf,
   type WriteOptions,
-} from '../calls/options.ts';
-import type { Receipt } from '../calls/results.ts';
+} from '../calls/index.ts';
+import { mapBounded } from './concurrency.ts';
+import type { KeyspaceContext } from './context.ts';
+import { rangeOf } from './range.ts';
+import { scanQuery, scanRows } from './scan.ts';
+
+/** What became of one entry of `putMany` or key of `deleteMany`, whose `key` is as it was given: if `ok` its `receipt`, else its `error`. */
+export type PutResult =
+  | { readonly key: Key; readonly ok: true; readonly receipt: Receipt }
+  | { readonly key: Key; readonly ok: false; readonly error: RingkeepError };
 
 /** Keys that `clear` reads before it deletes them. */
 const CLEAR_KEYS = 2_048;
@@ -30,8 +36,8 @@ const CLEAR_KEYS = 2_048;
 type Timed<O> = <R>(operation: (options: O) => Promise<R>) => Promise<R>;
 
 /** A `timeoutMs` is the time of the whole call. Without one it goes on until nothing has succeeded for the time of a request. */
-function timed<T, O extends CallOptions>({ context }: Keyspace<T>, options: O): Timed<O> {
-  const timeoutMs = checkTimeout('timeoutMs', options.timeoutMs, context.requestTimeoutMs);
+function timed<O extends CallOptions>(context: KeyspaceContext, options: O): Timed<O> {
+  const timeoutMs = timeoutOf(context, options);
   let since = performance.now();
   return async (operation) => {
     const result = await operation({
@@ -43,89 +49,93 @@ function timed<T, O extends CallOptions>({ context }: Keyspace<T>, options: O): 
   };
 }
 
-async function writeEach(
-  keys: readonly Key[],
-  write: (at: number) => Promise<Receipt>,
-): Promise<PutResult[]> {
-  const results = new Array<PutResult>(keys.length);
-  await inTurn(keys.length, async (at) => {
-    const key = keys[at]!;
-    try {
-      results[at] = { key, ok: true, receipt: await write(at) };
-    } catch (error) {
-      if (!(error instanceof RingkeepError)) throw error;
-      results[at] = { key, ok: false, error };
-    }
-  });
-  return results;
+async function settled(key: Key, write: Promise<Receipt>): Promise<PutResult> {
+  try {
+    return { key, ok: true, receipt: await write };
+  } catch (error) {
+    if (!(error instanceof RingkeepError)) throw error;
+    return { key, ok: false, error };
+  }
 }
 
 function isKey(value: unknown): boolean {
   return typeof value === 'string' || isUint8Array(value);
 }
 
-/** Does `Keyspace.getMany`. */
-export async function getMany<T>(
-  keyspace: Keyspace<T>,
+/** Does `Keyspace.getMany` by `get`. */
+export async function getMany<R>(
+  context: KeyspaceContext,
   keys: Iterable<Key>,
   options: ReadOptions,
-): Promise<(T | undefined)[]> {
-  checkNames('getMany', options, READ_NAMES);
+  get: (key: Key, options: ReadOptions) => Promise<R>,
+): Promise<R[]> {
+  checkNames('getMany', options, OPTION_NAMES.get);
   const list = [...keys];
-  const run = timed(keyspace, options);
-  const values = new Array<T | undefined>(list.length);
-  await inTurn(list.length, async (at) => {
-    values[at] = await run((left) => keyspace.get(list[at]!, left));
-  });
-  return values;
+  const run = timed(context, options);
+  return mapBounded(list, (key) => run((left) => get(key, left)));
 }
 
-/** Does `Keyspace.putMany`. */
+/** Does `Keyspace.putMany` by `put`. */
 export async function putMany<T>(
-  keyspace: Keyspace<T>,
+  context: KeyspaceContext,
   entries: Iterable<readonly [Key, T]>,
   options: LivingOptions,
+  put: (key: Key, value: T, options: LivingOptions) => Promise<Receipt>,
 ): Promise<PutResult[]> {
-  checkNames('putMany', options, LIVING_NAMES);
-  const list = [...entries];
-  const keys = list.map(([key]) => key);
-  const run = timed(keyspace, options);
-  return writeEach(keys, (at) => run((left) => keyspace.put(keys[at]!, list[at]![1], left)));
+  checkNames('putMany', options, OPTION_NAMES.living);
+  // Taken apart first: what is no entry is refused before any is written.
+  const list = [...entries].map(([key, value]) => ({ key, value }));
+  const run = timed(context, options);
+  return mapBounded(list, ({ key, value }) =>
+    settled(
+      key,
+      run((left) => put(key, value, left)),
+    ),
+  );
 }
 
-/** Does `Keyspace.deleteMany`. */
-export async function deleteMany<T>(
-  keyspace: Keyspace<T>,
+type Delete = (key: Key, options: WriteOptions) => Promise<Receipt>;
+
+/** Does `Keyspace.deleteMany` by `deleteOne`. */
+export async function deleteMany(
+  context: KeyspaceContext,
   keys: Iterable<Key>,
   options: WriteOptions,
+  deleteOne: Delete,
 ): Promise<PutResult[]> {
-  checkNames('deleteMany', options, WRITE_NAMES);
+  checkNames('deleteMany', options, OPTION_NAMES.write);
   if (isKey(keys) || typeof keys?.[Symbol.iterator] !== 'function')
-    throw new RingkeepError('INVALID_ARGUMENT', 'deleteMany takes a list of keys');
+    throw invalid('deleteMany takes a list of keys');
   const list = [...keys];
-  const run = timed(keyspace, options);
-  return writeEach(list, (at) => run((left) => keyspace.delete(list[at]!, left)));
+  const run = timed(context, options);
+  return mapBounded(list, (key) =>
+    settled(
+      key,
+      run((left) => deleteOne(key, left)),
+    ),
+  );
 }
 
-/** Does `Keyspace.clear`. */
-export async function clear<T>(keyspace: Keyspace<T>, prefix: Key, options: WriteOptions): Promise<number> {
-  if (!isKey(prefix))
-    throw new RingkeepError(
-      'INVALID_ARGUMENT',
-      "clear takes a prefix; clear('') deletes every key of the keyspace",
-    );
-  checkNames('clear', options, WRITE_NAMES);
+/** Does `Keyspace.clear` by `deleteOne`. */
+export async function clearPrefix(
+  context: KeyspaceContext,
+  prefix: Key,
+  options: WriteOptions,
+  deleteOne: Delete,
+): Promise<number> {
+  if (!isKey(prefix)) throw invalid("clear takes a prefix; clear('') deletes every key of the keyspace");
+  checkNames('clear', options, OPTION_NAMES.write);
   const { ack, session: _, ...reading } = options;
   checkAck(ack, null);
-  const found = keyspace.keys(prefix, reading);
+  const found = scanRows(context, scanQuery(context, rangeOf(prefix, {}), 'SCAN_KEYS', reading));
   const keys: Uint8Array[] = [];
   const failures: RingkeepError[] = [];
   let deleted = 0;
   // Waits for every delete that it has begun, also after a failure: none is sent once the caller has its answer.
   const remove = async (some: readonly Uint8Array[]): Promise<void> => {
-    await inTurn(some.length, async (at) => {
+    await mapBounded(some, async (key) => {
       if (failures.length > 0) return;
-      await keyspace.delete(some[at]!, options).then(
+      await deleteOne(key, options).then(
         () => deleted++,
         (error: RingkeepError) => failures.push(error),
       );
@@ -133,8 +143,7 @@ export async function clear<T>(keyspace: Keyspace<T>, prefix: Key, options: Writ
     if (failures.length > 0) throw failures[0];
   };
   try {
-    for await (const { keyBytes } of found)
-      if (keys.push(keyBytes) === CLEAR_KEYS) await remove(keys.splice(0));
+    for await (const { key } of found) if (keys.push(key) === CLEAR_KEYS) await remove(keys.splice(0));
     await remove(keys);
     return deleted;
   } catch (cause) {

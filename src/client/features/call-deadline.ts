@@ -2,21 +2,22 @@
  * The time of a call that is made of several operations, such as `update` or `lock`: each of them gets what is left of it, and the pauses
  * between them end with it, or when the caller aborts. It sends nothing, and knows nothing of what is waited for.
  */
+
 import { RingkeepError } from '../../common/errors.ts';
-import type { CallOptions } from '../calls/options.ts';
+import type { CallOptions } from '../calls/index.ts';
 
 /** How long one call goes on. */
-export class Patience {
+export class CallDeadline {
   readonly #options: Pick<CallOptions, 'signal' | 'session'>;
   /** Monotonic ms. */
   readonly #deadline: number;
 
-  constructor({ signal, session }: CallOptions, deadline: number) {
+  constructor({ signal, session }: CallOptions, timeoutMs: number) {
     this.#options = {
       ...(signal === undefined ? {} : { signal }),
       ...(session === undefined ? {} : { session }),
     };
-    this.#deadline = deadline;
+    this.#deadline = performance.now() + timeoutMs;
   }
 
   /** Options of the next operation. */

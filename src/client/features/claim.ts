@@ -4,16 +4,27 @@
  * free has it.
  * INVARIANT: a lease is handed out only if its time was not over when its caller gets it.
  */
+
 import { RingkeepError } from '../../common/errors.ts';
-import type { Fence } from '../calls/fence.ts';
+import { LEASE_TTL_MS, LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN } from '../../common/limits.ts';
+import {
+  type CallOptions,
+  checkNames,
+  type Entry,
+  type Fence,
+  invalid,
+  isIntegerIn,
+  type LeaseOptions,
+  OPTION_NAMES,
+  type Receipt,
+  timeoutOf,
+} from '../calls/index.ts';
+import { CallDeadline } from './call-deadline.ts';
+import type { KeyspaceContext } from './context.ts';
 import { type HeldRow, ignoreTrouble, Lease } from './lease.ts';
-import type { LeaseClock } from './lease-clock.ts';
-import type { CallOptions } from '../calls/options.ts';
-import type { Patience } from './call-deadline.ts';
-import type { Entry, Receipt } from '../calls/results.ts';
 
 /** Something that one holder can have at a time. */
-export interface Claim<F extends Fence | null> {
+export interface Claim<F extends Fence | null = Fence | null> {
   /** Writes its row if there is none, or in the place of that with version `over`, which is nobody's. */
   take(over: number, options: CallOptions): Promise<Receipt>;
   /** Reads its row. */
@@ -38,20 +49,33 @@ function pauseMs(looks: number, expiresAt: number | null): number {
   return Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN * 2 ** looks, leftMs) * (0.5 + Math.random() / 2);
 }
 
+/** Returns how long a lease stays without being renewed, ms. */
+function checkLeaseTtl(ttlMs: number = LEASE_TTL_MS): number {
+  if (isIntegerIn(ttlMs, LEASE_TTL_MS_MIN, LEASE_TTL_MS_MAX)) return ttlMs;
+  throw invalid(
+    `ttlMs of a lease must be a whole number of ms, from ${LEASE_TTL_MS_MIN} to ${LEASE_TTL_MS_MAX}`,
+  );
+}
+
 /**
- * Takes a claim for `ttlMs`, renewed from then on. Resolves with null if somebody has it and `waits` is false. Rejects with RingkeepError:
- * DEADLINE_EXCEEDED when somebody has had it for the whole time.
+ * Takes the claim that `claimFor` makes, renewed from then on. Resolves with null only for `tryLock`, if somebody has it. Rejects with
+ * RingkeepError: DEADLINE_EXCEEDED when somebody has had it for the whole time.
  */
 export async function acquire<F extends Fence | null>(
-  claim: Claim<F>,
-  ttlMs: number,
-  clock: LeaseClock,
-  patience: Patience,
-  waits: boolean,
+  context: KeyspaceContext,
+  call: 'lease' | 'lock' | 'tryLock',
+  options: LeaseOptions,
+  claimFor: (ttlMs: number) => Claim<F>,
 ): Promise<Lease<F> | null> {
-  for (let over: number | null = 0; over !== null; over = await whenFree(claim, patience, waits)) {
+  checkNames(call, options, OPTION_NAMES.lease);
+  const deadline = new CallDeadline(options, timeoutOf(context, options));
+  const ttlMs = checkLeaseTtl(options.ttlMs);
+  const claim = claimFor(ttlMs);
+  const clock = context.clock();
+  const waits = call !== 'tryLock';
+  for (let over: number | null = 0; over !== null; over = await whenFree(claim, deadline, waits)) {
     const takenAt = clock.now();
-    const { applied, version } = await take(claim, over, patience);
+    const { applied, version } = await take(claim, over, deadline);
     if (!applied) continue;
     const row = claim.held(version);
     if (clock.now() < takenAt + ttlMs) return new Lease(row, ttlMs, version, takenAt, clock);
@@ -61,13 +85,9 @@ export async function acquire<F extends Fence | null>(
   return null;
 }
 
-async function take<F extends Fence | null>(
-  claim: Claim<F>,
-  over: number,
-  patience: Patience,
-): Promise<Receipt> {
+async function take(claim: Claim, over: number, deadline: CallDeadline): Promise<Receipt> {
   try {
-    return await claim.take(over, patience.left);
+    return await claim.take(over, deadline.left);
   } catch (error) {
     // Its caller will not have it, so nobody should wait for the end of its time.
     if (error instanceof RingkeepError && error.outcome !== 'not_applied')
@@ -77,17 +97,13 @@ async function take<F extends Fence | null>(
 }
 
 /** Resolves with what `take` may write over: the version of a row that is nobody's, or 0 for none; null: somebody has it. */
-async function whenFree<F extends Fence | null>(
-  claim: Claim<F>,
-  patience: Patience,
-  waits: boolean,
-): Promise<number | null> {
+async function whenFree(claim: Claim, deadline: CallDeadline, waits: boolean): Promise<number | null> {
   for (let looks = 0; ; looks += 1) {
-    const entry = await claim.look(patience.left);
+    const entry = await claim.look(deadline.left);
     if (entry === undefined) return 0;
     if (claim.isNobodys(entry)) return entry.version;
     if (!waits) return null;
-    if (await patience.pause(pauseMs(looks, entry.expiresAt))) continue;
+    if (await deadline.pause(pauseMs(looks, entry.expiresAt))) continue;
     throw new RingkeepError('DEADLINE_EXCEEDED', claim.describe(entry), 'not_applied');
   }
 }

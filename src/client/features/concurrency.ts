@@ -1,26 +1,27 @@
-/** Many calls of one: how `getMany` and `putMany` keep few of theirs open. */
+/** Bounds how many operations a call for many keys has open. Shared with `ringkeep/keyv` and `ringkeep/level`. */
 
 /** Operations of one such call that are open at once. */
 const MANY_OPEN_MAX = 1_024;
 
 /**
- * Runs `count` jobs, at most MANY_OPEN_MAX at once. Rejects with the first error and then starts no further
- * job.
+ * Runs a job for each item, at most MANY_OPEN_MAX at once, and resolves with their results in the order of the items. Rejects with the first
+ * error and then starts no further job.
  */
-export async function inTurn(count: number, job: (index: number) => Promise<void>): Promise<void> {
+export async function mapBounded<I, R>(items: readonly I[], job: (item: I) => Promise<R>): Promise<R[]> {
+  const results = new Array<R>(items.length);
   let next = 0;
   let failed = false;
   const worker = async (): Promise<void> => {
-    while (next < count && !failed) {
-      const index = next;
-      next += 1;
+    while (next < results.length && !failed) {
+      const at = next++;
       try {
-        await job(index);
+        results[at] = await job(items[at]!);
       } catch (error) {
         failed = true;
         throw error;
       }
     }
   };
-  await Promise.all(Array.from({ length: Math.min(count, MANY_OPEN_MAX) }, worker));
+  await Promise.all(Array.from({ length: Math.min(items.length, MANY_OPEN_MAX) }, worker));
+  return results;
 }

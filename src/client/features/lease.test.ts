@@ -10,7 +10,7 @@ import {
 } from '../../../test/support/client-network.ts';
 import { inTime, pass, useVirtualTime } from '../../../test/support/virtual-time.ts';
 import { LEASE_TTL_MS, LEASE_TTL_MS_MAX } from '../../common/limits.ts';
-import type { ConnectOptions } from '../calls/options.ts';
+import type { ConnectOptions } from '../api/connect-options.ts';
 
 const TTL_MS = 3_000;
 

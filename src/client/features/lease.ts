@@ -4,10 +4,10 @@
  * INVARIANT: `signal` is aborted at the latest when `ttlMs` have passed on this process's clock since a renewal was sent that succeeded.
  * INVARIANT: only the row that was taken is renewed or removed, never one that another holder has written since.
  */
+
 import { RingkeepError } from '../../common/errors.ts';
-import type { Fence } from '../calls/fence.ts';
+import type { Fence, Receipt } from '../calls/index.ts';
 import type { LeaseClock } from './lease-clock.ts';
-import type { Receipt } from '../calls/results.ts';
 
 /** The row in the store that stays only as long as it is renewed. */
 export interface HeldRow<F extends Fence | null> {

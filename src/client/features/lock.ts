@@ -1,7 +1,7 @@
 /**
  * What leases and locks are in the store. A lease is a key with a value that its caller has named. A lock is the two rows of fence.ts, written
  * and removed together: the first says who holds it and expires, the second stays behind when a holder dies, until the next one writes it anew.
- * Both are given their keyspace for text (`rows`), which acknowledges at `quorum`, whatever is the default: at `leader` nothing would be known, and at `all` one
+ * Both bypass the near cache, and are acknowledged at `quorum`, whatever is the default: at `leader` nothing would be known, and at `all` one
  * voter that is away would cost every lock.
  * INVARIANT: between the write that takes a lock and the entry that ends it, no other one takes it; so a fence that holds is that of one holder.
  */
@@ -9,21 +9,28 @@ import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
 import { assert } from '../../common/errors.ts';
 import { keyText } from '../../common/text.ts';
-import type { PutOperation } from '../../wire/protocol/index.ts';
-import { acquire, type Claim } from './claim.ts';
-import { type Fence, lockKeys } from '../calls/fence.ts';
-import type { Keyspace } from '../api/keyspace.ts';
-import type { Key, KeyspaceContext } from './context.ts';
-import type { HeldRow, Lease } from './lease.ts';
 import {
-  checkLeaseTtl,
-  checkNames,
-  checkTimeout,
+  asEntry,
+  type BatchOperation,
+  batchSpec,
+  type CallDefaults,
+  type CallOptions,
+  CODEC_TAGS,
   encodeKey,
-  LEASE_NAMES,
+  encodeValue,
+  type Fence,
+  getSpec,
+  type Key,
   type LeaseOptions,
-} from '../calls/options.ts';
-import { Patience } from './call-deadline.ts';
+  lockKeys,
+  type PutOptions,
+  putSpec,
+  type TouchOptions,
+  writeSpec,
+} from '../calls/index.ts';
+import { acquire, type Claim } from './claim.ts';
+import type { KeyspaceContext } from './context.ts';
+import type { HeldRow, Lease } from './lease.ts';
 
 /**
  * A lock that this process holds: a lease with a `fence`.
@@ -48,15 +55,30 @@ function when(expiresAt: number | null): string {
   return expiresAt === null ? 'and stays' : `until ${new Date(expiresAt).toISOString()} unless it is renewed`;
 }
 
-/** A value as it was when its lease was asked for, however long that has to wait. */
-export type Encoded = Pick<PutOperation, 'value' | 'codec'>;
+/** The operations that claims are made of. */
+function rowsOf(context: KeyspaceContext) {
+  const { runner } = context;
+  const defaults: CallDefaults = { ...context, codec: 'string', ack: 'quorum' };
+  return {
+    getEntry: (key: Key, options: CallOptions = {}) =>
+      runner.submit(getSpec(defaults, asEntry, key, options)),
+    put: (key: Key, value: Uint8Array, options: PutOptions) =>
+      runner.submit(putSpec(defaults, key, value, CODEC_TAGS[context.codec], options)),
+    expire: (key: Key, ttlMs: number, options: TouchOptions) =>
+      runner.submit(writeSpec(defaults, 'touch', key, options, { ttlMs })),
+    delete: (key: Key, options: PutOptions) => runner.submit(writeSpec(defaults, 'delete', key, options)),
+    batch: (items: BatchOperation[], options?: CallOptions) =>
+      runner.submit(batchSpec(defaults, items, options)),
+  };
+}
 
 /** The claim to a key that holds a value as long as it is renewed. */
-function leaseClaim(rows: Keyspace<string>, key: Key, { value, codec }: Encoded, ttlMs: number): Claim<null> {
+function leaseClaim(context: KeyspaceContext, key: Key, value: Uint8Array, ttlMs: number): Claim<null> {
+  const rows = rowsOf(context);
   // A copy, if it was given as bytes.
   const row = encodeKey(key);
   return {
-    take: (_over, options) => rows.putEncoded(row, value, codec, { ...options, ttlMs, ifAbsent: true }),
+    take: (_over, options) => rows.put(row, value, { ...options, ttlMs, ifAbsent: true }),
     look: (options) => rows.getEntry(row, options),
     isNobodys: () => false,
     describe: ({ expiresAt }) => `${keyText(row)} has a value ${when(expiresAt)}`,
@@ -71,12 +93,13 @@ function leaseClaim(rows: Keyspace<string>, key: Key, { value, codec }: Encoded,
 }
 
 /** The claim to a lock. */
-function lockClaim(rows: Keyspace<string>, lock: Key, ttlMs: number): Claim<Fence> {
+function lockClaim(context: KeyspaceContext, lock: Key, ttlMs: number): Claim<Fence> {
+  const rows = rowsOf(context);
   const { lease, fence } = lockKeys(lock);
   const name = typeof lock === 'string' ? lock : encodeKey(lock);
   const holder = holderName();
   const held = (token: number): HeldRow<Fence> => ({
-    fence: Object.freeze({ keyspace: rows.name, lock: name, token }),
+    fence: Object.freeze({ keyspace: context.name, lock: name, token }),
     renew: (ifVersion, timeoutMs) => rows.expire(lease, ttlMs, { ifVersion, timeoutMs }),
     remove: async () => {
       const receipt = await rows.batch([
@@ -89,20 +112,11 @@ function lockClaim(rows: Keyspace<string>, lock: Key, ttlMs: number): Claim<Fenc
     },
   });
   return {
-    take: (over, options) =>
-      rows.batch(
-        [
-          {
-            type: 'put',
-            key: lease,
-            value: holder,
-            ttlMs,
-            ...(over === 0 ? { ifAbsent: true } : { ifVersion: over }),
-          },
-          { type: 'put', key: fence, value: '' },
-        ],
-        options,
-      ),
+    take: (over, options) => {
+      const condition = over === 0 ? { ifAbsent: true } : { ifVersion: over };
+      const taken: BatchOperation = { type: 'put', key: lease, value: holder, ttlMs, ...condition };
+      return rows.batch([taken, { type: 'put', key: fence, value: '' }], options);
+    },
     look: (options) => rows.getEntry(lease, options),
     // Rows from an export of format 1 have no time to live.
     isNobodys: ({ expiresAt }) => expiresAt === null,
@@ -117,45 +131,28 @@ function lockClaim(rows: Keyspace<string>, lock: Key, ttlMs: number): Claim<Fenc
   };
 }
 
-/** Checks the options of a call; returns the time of what it takes, and its own. */
-function times(what: string, options: LeaseOptions, requestTimeoutMs: number): [number, Patience] {
-  checkNames(what, options, LEASE_NAMES);
-  const timeoutMs = checkTimeout('timeoutMs', options.timeoutMs, requestTimeoutMs);
-  return [checkLeaseTtl(options.ttlMs), new Patience(options, performance.now() + timeoutMs)];
-}
-
 /** See `Keyspace.lease`. */
 export async function takeLease(
-  rows: Keyspace<string>,
+  context: KeyspaceContext,
   key: Key,
-  value: Encoded,
+  value: unknown,
   options: LeaseOptions,
-  { requestTimeoutMs, clock }: KeyspaceContext,
 ): Promise<Lease> {
-  const [ttlMs, patience] = times('lease', options, requestTimeoutMs);
-  return acquired(await acquire(leaseClaim(rows, key, value, ttlMs), ttlMs, clock(), patience, true));
+  // As it is now, however long the lease has to wait.
+  const bytes = encodeValue(context.codec, value);
+  return acquired(
+    await acquire(context, 'lease', options, (ttlMs) => leaseClaim(context, key, bytes, ttlMs)),
+  );
 }
 
 /** See `Keyspace.lock`. */
-export async function takeLock(
-  rows: Keyspace<string>,
-  name: Key,
-  options: LeaseOptions,
-  { requestTimeoutMs, clock }: KeyspaceContext,
-): Promise<Lock> {
-  const [ttlMs, patience] = times('lock', options, requestTimeoutMs);
-  return acquired(await acquire(lockClaim(rows, name, ttlMs), ttlMs, clock(), patience, true));
+export async function takeLock(context: KeyspaceContext, name: Key, options: LeaseOptions): Promise<Lock> {
+  return acquired(await acquire(context, 'lock', options, (ttlMs) => lockClaim(context, name, ttlMs)));
 }
 
 /** See `Keyspace.tryLock`. */
-export async function tryLock(
-  rows: Keyspace<string>,
-  name: Key,
-  options: LeaseOptions,
-  { requestTimeoutMs, clock }: KeyspaceContext,
-): Promise<Lock | null> {
-  const [ttlMs, patience] = times('tryLock', options, requestTimeoutMs);
-  return acquire(lockClaim(rows, name, ttlMs), ttlMs, clock(), patience, false);
+export function tryLock(context: KeyspaceContext, name: Key, options: LeaseOptions): Promise<Lock | null> {
+  return acquire(context, 'tryLock', options, (ttlMs) => lockClaim(context, name, ttlMs));
 }
 
 function acquired<L>(lease: L | null): L {

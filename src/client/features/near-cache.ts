@@ -9,15 +9,23 @@
  * INVARIANT: a value is kept only if the watch of its partition was under way before it was asked for, and has told nothing newer since.
  * INVARIANT: bounded in entries and bytes; the ones that were used longest ago go first.
  */
+
 import { toLatin1 } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { partitionOf } from '../../common/hash.ts';
-import { decodeValue } from '../calls/codec.ts';
+import {
+  asEntry,
+  asStored,
+  checkNames,
+  decodeEntry,
+  invalid,
+  isIntegerIn,
+  type OperationSpec,
+  type Receipt,
+  type StoredEntry,
+} from '../calls/index.ts';
 import type { KeyspaceContext } from './context.ts';
-import type { OperationSpec } from '../engine/operation.ts';
-import { checkNames } from '../calls/options.ts';
 import { rangeOf } from './range.ts';
-import type { Entry, Receipt, StoredEntry } from '../calls/results.ts';
 import { type FeedOptions, WatchFeed } from './watch-feed.ts';
 
 /** Options of a near cache. */
@@ -60,11 +68,10 @@ export function checkCache(options: CacheOptions): Required<CacheOptions> {
     bytesMax = BYTES_DEFAULT,
     maxStalenessMs = STALENESS_MS_DEFAULT,
   } = options;
-  const isCount = (value: number, min: number): boolean => Number.isSafeInteger(value) && value >= min;
-  if (!isCount(entriesMax, 1) || !isCount(bytesMax, 1))
-    throw new RingkeepError('INVALID_ARGUMENT', 'entriesMax and bytesMax are whole numbers from 1');
-  if (!isCount(maxStalenessMs, STALENESS_MS_MIN))
-    throw new RingkeepError('INVALID_ARGUMENT', `maxStalenessMs is a whole number from ${STALENESS_MS_MIN}`);
+  if (!isIntegerIn(entriesMax, 1) || !isIntegerIn(bytesMax, 1))
+    throw invalid('entriesMax and bytesMax are whole numbers from 1');
+  if (!isIntegerIn(maxStalenessMs, STALENESS_MS_MIN))
+    throw invalid(`maxStalenessMs is a whole number from ${STALENESS_MS_MIN}`);
   return { entriesMax, bytesMax, maxStalenessMs };
 }
 
@@ -115,14 +122,14 @@ export class NearCache {
     return { hits: this.#hits, misses: this.#misses, entries: this.#entries.size, bytes: this.#bytes };
   }
 
-  /** Reads a key from here, or from its leader, in the shape that is asked for. */
-  async read<R>(spec: OperationSpec): Promise<R> {
+  /** Reads a key from here, or from its leader, as the value or the entry that is asked for. */
+  async read<R>(spec: OperationSpec<R>): Promise<R> {
     const name = toLatin1(spec.key);
     const known = this.#known(name);
     if (known === undefined) this.#misses += 1;
     else this.#hits += 1;
-    const entry = shown(known ?? (await this.#fetch(name, spec)));
-    return (spec.shape === 'entry' ? entry : entry?.value) as R;
+    const entry = decodeEntry(known ?? (await this.#fetch(name, spec)), spec.level);
+    return (spec.resultOf === asEntry ? entry : entry?.value) as R;
   }
 
   #known(name: string): StoredEntry | undefined {
@@ -142,16 +149,16 @@ export class NearCache {
   }
 
   async #fetch(name: string, spec: OperationSpec): Promise<StoredEntry> {
-    const { engine } = this.#context;
+    const { runner, cluster } = this.#context;
     const followed =
-      engine.cluster.partitions === 0 ? null : this.#follow(partitionOf(spec.key, engine.cluster.partitions));
+      cluster.partitions === 0 ? null : this.#follow(partitionOf(spec.key, cluster.partitions));
     const isFollowed = followed?.feed != null;
     const fetch: Fetch = { newest: 0 };
     const fetches = this.#fetches.get(name) ?? new Set();
     this.#fetches.set(name, fetches.add(fetch));
     const askedAt = performance.now();
     try {
-      const stored = await engine.submit<StoredEntry>({ ...spec, shape: 'stored' });
+      const stored = await runner.submit({ ...spec, resultOf: asStored });
       // A salted counter changes where no watch of its partition tells it.
       const isSteady = stored.version > 0 || !stored.found;
       if (isFollowed && isSteady && fetch.newest <= stored.seenIndex && followed.feed !== null)
@@ -184,12 +191,12 @@ export class NearCache {
   }
 
   /** Sends a write of keys of this keyspace; from its end on they are read anew. */
-  async write<R extends Receipt>(spec: OperationSpec): Promise<R> {
+  async write<R extends Receipt>(spec: OperationSpec<R>): Promise<R> {
     const keys = spec.batch === null ? [spec.key] : spec.batch.map(({ key }) => key);
     // What a write whose end is not known has done may show at any time until the watch tells it.
     let version = Number.POSITIVE_INFINITY;
     try {
-      const receipt = await this.#context.engine.submit<R>(spec);
+      const receipt = await this.#context.runner.submit<R>(spec);
       if (receipt.applied) version = receipt.version || version;
       return receipt;
     } finally {
@@ -251,18 +258,4 @@ export class NearCache {
   #stopAll(): void {
     for (const { ending } of this.#followed.values()) ending.abort();
   }
-}
-
-function shown({
-  found,
-  value,
-  codec,
-  version,
-  epoch,
-  partition,
-  expiresAt,
-}: StoredEntry): Entry | undefined {
-  if (!found) return undefined;
-  const decoded = decodeValue(codec, value);
-  return { value: decoded, version, epoch, partition, expiresAt: expiresAt || null, stalenessMs: null };
 }

@@ -2,10 +2,10 @@
  * Ranges of keys as callers name them, a prefix and bounds, and as the servers take them: half-open, in the order of the keys' bytes, which for
  * text is that of its UTF-8. A range whose keys all have one hash tag lies in one partition.
  */
-import { RingkeepError } from '../../common/errors.ts';
+
+import { NO_BYTES } from '../../common/bytes.ts';
 import { hashTag, partitionOf } from '../../common/hash.ts';
-import type { Key } from './context.ts';
-import { encodeKey } from '../calls/options.ts';
+import { encodeKey, invalid, type Key } from '../calls/index.ts';
 
 /** Bounds of a range, besides its prefix. */
 export interface RangeOptions {
@@ -30,7 +30,6 @@ export interface Range {
   readonly prefix: Uint8Array;
 }
 
-const NO_BYTES = new Uint8Array(0);
 const ZERO = Uint8Array.of(0);
 
 /** The first key behind one. */
@@ -63,7 +62,7 @@ function earlierEnd(one: Uint8Array, other: Uint8Array): Uint8Array {
  */
 export function rangeOf(prefix: Key, { gt, gte, lt, lte }: RangeOptions): Range {
   if ((gt !== undefined && gte !== undefined) || (lt !== undefined && lte !== undefined))
-    throw new RingkeepError('INVALID_ARGUMENT', 'gt and gte exclude each other, and so do lt and lte');
+    throw invalid('gt and gte exclude each other, and so do lt and lte');
   const begin = prefix.length === 0 ? NO_BYTES : encodeKey(prefix);
   let from = begin;
   let to = behindPrefix(begin);
@@ -79,8 +78,23 @@ export function isEmpty({ from, to }: Range): boolean {
   return to.length > 0 && Buffer.compare(from, to) >= 0;
 }
 
+/** Returns the range of one key. */
+export function rangeOfKey(key: Uint8Array): Range {
+  return { from: key, to: behind(key), prefix: key };
+}
+
+/** Whether a key is in a range. */
+export function isWithin({ from, to }: Range, key: Uint8Array): boolean {
+  return Buffer.compare(key, from) >= 0 && (to.length === 0 || Buffer.compare(key, to) < 0);
+}
+
+/** Whether all keys of a range have one hash tag. */
+export function hasOneTag({ prefix }: Range): boolean {
+  return hashTag(prefix).length < prefix.length;
+}
+
 /** Returns the partitions that keys of a range may lie in: one, if its prefix has a whole hash tag. */
-export function partitionsOf({ prefix }: Range, partitions: number): number[] {
-  if (hashTag(prefix).length < prefix.length) return [partitionOf(prefix, partitions)];
+export function partitionsOf(range: Range, partitions: number): number[] {
+  if (hasOneTag(range)) return [partitionOf(range.prefix, partitions)];
   return Array.from({ length: partitions }, (_, partition) => partition);
 }

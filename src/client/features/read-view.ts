@@ -2,16 +2,18 @@
  * Read views in the SDK: all keys of one hash tag as they were at one moment, however long they are read. The node that has opened the view keeps
  * it; while it is open here, that node is reminded of it.
  */
+
+import { NO_BYTES } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { hashTag, partitionOf } from '../../common/hash.ts';
 import { READ_VIEW_IDLE_MS } from '../../common/limits.ts';
-import type { Key, KeyspaceContext } from './context.ts';
-import { encodeKey } from '../calls/options.ts';
-import { behind, type Range, rangeOf } from './range.ts';
-import type { ScanPage } from '../calls/results.ts';
+import { encodeKey, type Key, type ScanPage } from '../calls/index.ts';
+import type { KeyspaceContext } from './context.ts';
+import { type Range, rangeOf, rangeOfKey } from './range.ts';
 import { entryOf, readPage, type ScannedEntry, type ScanOptions, scanned, scanQuery } from './scan.ts';
 
-const NO_BYTES = new Uint8Array(0);
+/** A range without keys. */
+const NOTHING: Range = { from: Uint8Array.of(0), to: Uint8Array.of(0), prefix: NO_BYTES };
 
 /**
  * All keys of a keyspace that have one hash tag, as they were when it was opened. Made by `keyspace.view(key)`. Ends with `close`; also
@@ -28,19 +30,11 @@ export class ReadView<T = unknown> {
   readonly index: number;
 
   /** @internal Use `keyspace.view(key)`. */
-  constructor(
-    context: KeyspaceContext,
-    opened: {
-      readonly partition: number;
-      readonly tag: Uint8Array;
-      readonly id: string;
-      readonly index: number;
-    },
-  ) {
+  constructor(context: KeyspaceContext, partition: number, tag: Uint8Array, opened: ScanPage) {
     this.#context = context;
-    this.#partition = opened.partition;
-    this.#tag = opened.tag;
-    this.#id = opened.id;
+    this.#partition = partition;
+    this.#tag = tag;
+    this.#id = opened.view;
     this.index = opened.index;
     // What fails here, the next read will tell.
     const remind = (): void => void this.#read(NOTHING).catch(() => undefined);
@@ -55,12 +49,12 @@ export class ReadView<T = unknown> {
    */
   static async open<T>(context: KeyspaceContext, key: Key): Promise<ReadView<T>> {
     const bytes = encodeKey(key);
-    const { engine, requestTimeoutMs } = context;
-    if (engine.cluster.partitions === 0) await engine.ready(performance.now() + requestTimeoutMs);
-    const partition = partitionOf(bytes, engine.cluster.partitions);
+    const { runner, cluster, requestTimeoutMs } = context;
+    if (cluster.partitions === 0) await runner.ready(requestTimeoutMs);
+    const partition = partitionOf(bytes, cluster.partitions);
     const query = scanQuery(context, NOTHING, 'SCAN_KEYS', {});
-    const { view, index } = await readPage(context, partition, query, NO_BYTES, 1, 'VIEW_OPEN');
-    return new ReadView<T>(context, { partition, tag: hashTag(bytes), id: view, index });
+    const opened = await readPage(context, partition, query, NO_BYTES, 1, 'VIEW_OPEN');
+    return new ReadView<T>(context, partition, hashTag(bytes), opened);
   }
 
   #read(range: Range): Promise<ScanPage> {
@@ -77,7 +71,7 @@ export class ReadView<T = unknown> {
     const bytes = encodeKey(key);
     if (Buffer.compare(hashTag(bytes), this.#tag) !== 0)
       throw new RingkeepError('CROSS_PARTITION', 'the key has another hash tag than the read view');
-    const { rows } = await this.#read({ from: bytes, to: behind(bytes), prefix: bytes });
+    const { rows } = await this.#read(rangeOfKey(bytes));
     return rows[0] === undefined ? undefined : entryOf<T>(rows[0]);
   }
 
@@ -106,6 +100,3 @@ export class ReadView<T = unknown> {
     return this.close();
   }
 }
-
-/** A range without keys. */
-const NOTHING: Range = { from: Uint8Array.of(0), to: Uint8Array.of(0), prefix: NO_BYTES };

@@ -4,16 +4,29 @@
  * there all the time is told once, one that comes or goes meanwhile may be told or not. A read view (read-view.ts) has pages of one moment.
  * INVARIANT: of each partition at most one page is held and one under way; nothing is asked for while the caller has not used up what there is.
  */
-import { assert, RingkeepError } from '../../common/errors.ts';
+
+import { asBuffer, NO_BYTES } from '../../common/bytes.ts';
+import { assert } from '../../common/errors.ts';
 import { SCAN_BYTES_MAX } from '../../common/limits.ts';
-import type { ScanContent } from '../../wire/protocol/index.ts';
-import { decodeValue } from '../calls/codec.ts';
+import type { Reply, ScanContent } from '../../wire/protocol/index.ts';
+import {
+  type Answered,
+  checkNames,
+  checkSignal,
+  createSpec,
+  decodeValue,
+  detached,
+  invalid,
+  isIntegerIn,
+  type Key,
+  type ScanPage,
+  type ScanRow,
+  timeoutOf,
+  unexpected,
+} from '../calls/index.ts';
+import { mapBounded } from './concurrency.ts';
 import type { KeyspaceContext } from './context.ts';
-import { inTurn } from './concurrency.ts';
-import { DEFAULT_READ, NO_WRITE } from '../engine/operation.ts';
-import { checkNames, checkSignal, checkTimeout } from '../calls/options.ts';
-import { isEmpty, partitionsOf, RANGE_NAMES, type Range, type RangeOptions } from './range.ts';
-import type { ScanPage, ScanRow } from '../calls/results.ts';
+import { isEmpty, partitionsOf, RANGE_NAMES, type Range, type RangeOptions, rangeOf } from './range.ts';
 
 /** Options of a count. */
 export interface CountOptions extends RangeOptions {
@@ -54,11 +67,6 @@ export interface ScannedEntry<T = unknown> extends ScannedKey {
 const COUNT_NAMES: ReadonlySet<string> = new Set([...RANGE_NAMES, 'timeoutMs', 'signal']);
 const SCAN_NAMES: ReadonlySet<string> = new Set([...COUNT_NAMES, 'reverse', 'limit', 'pageBytes']);
 const PAGE_BYTES_MIN = 16 * 1024;
-const NO_BYTES = new Uint8Array(0);
-
-function invalid(text: string): RingkeepError {
-  return new RingkeepError('INVALID_ARGUMENT', text);
-}
 
 /** What pages are asked for. */
 export interface PageQuery {
@@ -75,14 +83,6 @@ export interface PageQuery {
   readonly view: string;
 }
 
-/** Checks the options of a count. */
-export function countQuery(context: KeyspaceContext, range: Range, options: CountOptions): PageQuery {
-  checkNames('count', options, COUNT_NAMES);
-  const timeoutMs = checkTimeout('timeoutMs', options.timeoutMs, context.requestTimeoutMs);
-  const rest = { reverse: false, limit: Number.POSITIVE_INFINITY, pageBytes: SCAN_BYTES_MAX, view: '' };
-  return { range, content: 'SCAN_COUNT', timeoutMs, signal: checkSignal(options.signal), ...rest };
-}
-
 /** Checks the options of a scan. */
 export function scanQuery(
   context: KeyspaceContext,
@@ -93,21 +93,29 @@ export function scanQuery(
   checkNames('scan', options, SCAN_NAMES);
   const { reverse = false, limit = Number.POSITIVE_INFINITY, pageBytes } = options;
   if (typeof reverse !== 'boolean') throw invalid('reverse must be true or false');
-  if (!(Number.isSafeInteger(limit) || limit === Number.POSITIVE_INFINITY) || limit < 0)
+  if (limit !== Number.POSITIVE_INFINITY && !isIntegerIn(limit, 0))
     throw invalid('limit must be a whole number from 0');
-  if (
-    pageBytes !== undefined &&
-    !(Number.isInteger(pageBytes) && pageBytes >= 1 && pageBytes <= SCAN_BYTES_MAX)
-  )
+  if (pageBytes !== undefined && !isIntegerIn(pageBytes, 1, SCAN_BYTES_MAX))
     throw invalid(`pageBytes must be from 1 to ${SCAN_BYTES_MAX}`);
-  const timeoutMs = checkTimeout('timeoutMs', options.timeoutMs, context.requestTimeoutMs);
+  const timeoutMs = timeoutOf(context, options);
   const signal = checkSignal(options.signal);
   return { range, content, reverse, limit, pageBytes: pageBytes ?? 0, timeoutMs, signal, view: '' };
 }
 
+/** Returns the bytes of a page of one partition, where the caller names none. */
+export function defaultPageBytes(partitions: number): number {
+  return Math.max(PAGE_BYTES_MIN, Math.floor(SCAN_BYTES_MAX / partitions));
+}
+
+/** Reads the answer to a scan. */
+export function asPage(reply: Reply, operation: Answered): ScanPage {
+  const { cursor, index = 0, count = 0, view = '' } = reply.rows ?? unexpected(reply, operation);
+  return { rows: operation.rows ?? [], cursor: detached(cursor), index, count, view };
+}
+
 /** Asks for one page. */
 export function readPage(
-  { engine, name }: KeyspaceContext,
+  { runner, cluster, name }: KeyspaceContext,
   partition: number,
   query: PageQuery,
   cursor: Uint8Array,
@@ -115,128 +123,64 @@ export function readPage(
   viewUse: 'VIEW_NONE' | 'VIEW_OPEN' | 'VIEW_CLOSE' = 'VIEW_NONE',
 ): Promise<ScanPage> {
   const { range, content, reverse, timeoutMs, signal, view, pageBytes } = query;
-  const { from, to } = range;
-  const bytesMax =
-    pageBytes || Math.max(PAGE_BYTES_MIN, Math.floor(SCAN_BYTES_MAX / engine.cluster.partitions));
-  const scan = {
+  const spec = createSpec('scan', asPage, name, NO_BYTES, performance.now() + timeoutMs);
+  spec.signal = signal;
+  spec.scan = {
     partition,
     cursor,
-    bytesMax,
+    bytesMax: pageBytes || defaultPageBytes(cluster.partitions),
     allKeyspaces: false,
-    from,
-    to,
+    from: range.from,
+    to: range.to,
     reverse,
     content,
     view,
     viewUse,
-  };
-  return engine.submit<ScanPage>({
-    kind: 'scan',
-    shape: 'page',
-    keyspace: name,
-    key: NO_BYTES,
-    deadline: performance.now() + timeoutMs,
-    ...NO_WRITE,
     // Always a bound: nodes that know none do not tell all that is needed here.
-    scan: { ...scan, rowsMax: Math.min(rowsMax, 2 ** 31) },
-    ...DEFAULT_READ,
-    signal,
-  });
+    rowsMax: Math.min(rowsMax, 2 ** 31),
+  };
+  return runner.submit(spec);
 }
 
-/** The rows of one partition, of which the next page is asked for when the last one is begun. */
-class PartitionRows {
-  readonly #next: (cursor: Uint8Array, rowsMax: number) => Promise<ScanPage>;
-  /** Rows that may still be wanted, of those that have not come. */
-  #wanted: number;
-  #rows: readonly ScanRow[] = [];
-  #at = 0;
-  #page: Promise<ScanPage> | null;
-
-  constructor(wanted: number, next: (cursor: Uint8Array, rowsMax: number) => Promise<ScanPage>) {
-    this.#wanted = wanted;
-    this.#next = next;
-    this.#page = this.#ask(NO_BYTES);
-  }
-
-  #ask(cursor: Uint8Array): Promise<ScanPage> {
-    const page = this.#next(cursor, this.#wanted);
+/** Yields the rows of a query in one partition, behind `cursor`, a page at a time and none that is empty. Reads one page ahead. */
+export async function* partitionPages(
+  context: KeyspaceContext,
+  partition: number,
+  query: PageQuery,
+  cursor: Uint8Array = NO_BYTES,
+): AsyncGenerator<readonly ScanRow[], void, undefined> {
+  let left = query.limit;
+  let ahead: Promise<ScanPage> | null = readPage(context, partition, query, cursor, left);
+  while (ahead !== null) {
+    const page: ScanPage = await ahead;
+    left -= page.rows.length;
+    ahead =
+      page.cursor.length === 0 || left <= 0 ? null : readPage(context, partition, query, page.cursor, left);
     // Looked at when it is needed; until then its failure is nobody's.
-    page.catch(() => undefined);
-    return page;
-  }
-
-  get head(): ScanRow | undefined {
-    return this.#rows[this.#at];
-  }
-
-  /** Goes on to the next row. Returns whether there is one at hand; if not, `load` finds out whether there is any. */
-  advance(): boolean {
-    this.#at += 1;
-    return this.#at < this.#rows.length;
-  }
-
-  /** Resolves with whether there is a further row. */
-  async load(): Promise<boolean> {
-    while (this.#at >= this.#rows.length) {
-      if (this.#page === null) return false;
-      const { rows, cursor } = await this.#page;
-      this.#rows = rows;
-      this.#at = 0;
-      this.#wanted -= rows.length;
-      this.#page = cursor.length === 0 || this.#wanted === 0 ? null : this.#ask(cursor);
-    }
-    return true;
+    ahead?.catch(() => undefined);
+    if (page.rows.length > 0) yield page.rows;
   }
 }
 
-/** A heap of the partitions by their next rows. */
-class Merge {
-  readonly #heap: PartitionRows[] = [];
-  readonly #sign: 1 | -1;
+/** A partition in the merge: the page at hand, its next row, and the pages to come. */
+interface Run {
+  readonly rows: readonly ScanRow[];
+  at: number;
+  readonly pages: AsyncIterator<readonly ScanRow[], void>;
+}
 
-  constructor(reverse: boolean) {
-    this.#sign = reverse ? -1 : 1;
+/** Keeps `runs` sorted by their next rows; the one whose row comes first in the scan is last. */
+function insertRun(runs: Run[], run: Run, reverse: boolean): void {
+  const { key } = run.rows[run.at]!;
+  let low = 0;
+  for (let high = runs.length; low < high; ) {
+    const middle = (low + high) >> 1;
+    const { rows, at } = runs[middle]!;
+    const order = Buffer.compare(key, rows[at]!.key);
+    if (reverse ? order > 0 : order < 0) low = middle + 1;
+    else high = middle;
   }
-
-  get first(): PartitionRows | undefined {
-    return this.#heap[0];
-  }
-
-  #isBefore(one: number, other: number): boolean {
-    return this.#sign * Buffer.compare(this.#heap[one]!.head!.key, this.#heap[other]!.head!.key) < 0;
-  }
-
-  #swap(one: number, other: number): void {
-    const rows = this.#heap[one]!;
-    this.#heap[one] = this.#heap[other]!;
-    this.#heap[other] = rows;
-  }
-
-  add(rows: PartitionRows): void {
-    let at = this.#heap.push(rows) - 1;
-    for (let parent = (at - 1) >> 1; at > 0 && this.#isBefore(at, parent); parent = (at - 1) >> 1) {
-      this.#swap(at, parent);
-      at = parent;
-    }
-  }
-
-  /** The first one has another row now, or is at its end. */
-  changed(isOver: boolean): void {
-    if (isOver) {
-      const last = this.#heap.pop()!;
-      if (this.#heap.length === 0) return;
-      this.#heap[0] = last;
-    }
-    for (let at = 0; ; ) {
-      const left = 2 * at + 1;
-      if (left >= this.#heap.length) return;
-      const least = left + 1 < this.#heap.length && this.#isBefore(left + 1, left) ? left + 1 : left;
-      if (!this.#isBefore(least, at)) return;
-      this.#swap(at, least);
-      at = least;
-    }
-  }
+  runs.splice(low, 0, run);
 }
 
 /** Yields the rows of a query in the order of their keys. `partitions`: where they may lie; absent: as the range says. */
@@ -247,40 +191,43 @@ export async function* scanRows(
 ): AsyncGenerator<ScanRow, void, undefined> {
   const { range, limit, reverse, timeoutMs } = query;
   if (isEmpty(range) || limit === 0) return;
-  const { engine } = context;
-  if (engine.cluster.partitions === 0) await engine.ready(performance.now() + timeoutMs);
-  const merge = new Merge(reverse);
-  const all = (partitions ?? partitionsOf(range, engine.cluster.partitions)).map(
-    (partition) =>
-      new PartitionRows(limit, (cursor, rowsMax) => readPage(context, partition, query, cursor, rowsMax)),
-  );
-  await Promise.all(
-    all.map(async (rows) => {
-      if (await rows.load()) merge.add(rows);
-    }),
-  );
+  const { runner, cluster } = context;
+  if (cluster.partitions === 0) await runner.ready(timeoutMs);
+  const runs: Run[] = [];
+  const load = async (pages: Run['pages']): Promise<void> => {
+    const { done, value } = await pages.next();
+    if (!done) insertRun(runs, { rows: value, at: 0, pages }, reverse);
+  };
+  const asked = partitions ?? partitionsOf(range, cluster.partitions);
+  await Promise.all(asked.map((partition) => load(partitionPages(context, partition, query))));
   for (let told = 0; told < limit; told++) {
-    const { first } = merge;
-    if (first === undefined) return;
-    const row = first.head;
+    const run = runs.pop();
+    if (run === undefined) return;
+    const row = run.rows[run.at++];
     assert(row !== undefined, 'a partition without a row is not among those that are merged');
     yield row;
-    merge.changed(!(first.advance() || (await first.load())));
+    if (run.at < run.rows.length) insertRun(runs, run, reverse);
+    else await load(run.pages);
   }
 }
 
-/** Counts what a query finds. */
-export async function countRows(context: KeyspaceContext, query: PageQuery): Promise<number> {
-  const { range, timeoutMs } = query;
-  const { engine } = context;
+/** Does `Keyspace.count`. */
+export async function countRows(
+  context: KeyspaceContext,
+  prefix: Key,
+  options: CountOptions,
+): Promise<number> {
+  const range = rangeOf(prefix, options);
+  checkNames('count', options, COUNT_NAMES);
+  const query = { ...scanQuery(context, range, 'SCAN_COUNT', options), pageBytes: SCAN_BYTES_MAX };
+  const { runner, cluster } = context;
   if (isEmpty(range)) return 0;
-  if (engine.cluster.partitions === 0) await engine.ready(performance.now() + timeoutMs);
-  const partitions = partitionsOf(range, engine.cluster.partitions);
+  if (cluster.partitions === 0) await runner.ready(query.timeoutMs);
   let count = 0;
-  await inTurn(partitions.length, async (at) => {
-    let cursor: Uint8Array = NO_BYTES;
+  await mapBounded(partitionsOf(range, cluster.partitions), async (partition) => {
+    let cursor = NO_BYTES;
     do {
-      const page = await readPage(context, partitions[at]!, query, cursor, Number.POSITIVE_INFINITY);
+      const page = await readPage(context, partition, query, cursor, Number.POSITIVE_INFINITY);
       count += page.count;
       cursor = page.cursor;
     } while (cursor.length > 0);
@@ -290,8 +237,7 @@ export async function countRows(context: KeyspaceContext, query: PageQuery): Pro
 
 /** Returns a row's key as it is told. */
 export function keyOf({ key, version, expiresAt }: ScanRow): ScannedKey {
-  const buffer = Buffer.from(key.buffer, key.byteOffset, key.length);
-  return { key: buffer.toString('utf8'), keyBytes: key, version, expiresAt: expiresAt || null };
+  return { key: asBuffer(key).toString('utf8'), keyBytes: key, version, expiresAt: expiresAt || null };
 }
 
 /** Returns a row as it is told. */

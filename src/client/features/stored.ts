@@ -1,13 +1,27 @@
 /**
- * Gets, scans and watches that hand out values as they are stored, for the command line: decoding rounds the numbers of JSON. Otherwise they
- * are those of a keyspace.
+ * Gets, scans, watches and pages that hand out values as they are stored, for the command line: decoding rounds the numbers of JSON. Otherwise
+ * they are those of a keyspace.
  */
-import type { Key, KeyspaceContext } from './context.ts';
-import type { ReadOptions } from '../calls/options.ts';
+
+import { bytesEqual, NO_BYTES } from '../../common/bytes.ts';
+import { assert } from '../../common/errors.ts';
+import { KEYSPACE_BYTES_MAX, PARTITIONS_MAX, SCAN_BYTES_MAX } from '../../common/limits.ts';
+import {
+  asStored,
+  checkNames,
+  createSpec,
+  getSpec,
+  invalid,
+  isIntegerIn,
+  type Key,
+  type ReadOptions,
+  type ScanPage,
+  type StoredEntry,
+  timeoutOf,
+} from '../calls/index.ts';
+import type { KeyspaceContext } from './context.ts';
 import { rangeOf } from './range.ts';
-import type { StoredEntry } from '../calls/results.ts';
-import { keyOf, type ScannedEntry, type ScanOptions, scanned, scanQuery } from './scan.ts';
-import { Specs } from '../calls/specs.ts';
+import { asPage, keyOf, type ScannedEntry, type ScanOptions, scanned, scanQuery } from './scan.ts';
 import { Watch, type WatchOptions } from './watch.ts';
 
 /** Bytes with the tag of their codec. */
@@ -19,7 +33,7 @@ export async function getStored(
   key: Key,
   options: ReadOptions,
 ): Promise<StoredEntry> {
-  return context.engine.submit(new Specs(context).read(key, 'stored', options));
+  return context.runner.submit(getSpec(context, asStored, key, options));
 }
 
 /** Yields the entries whose keys begin with `prefix`. */
@@ -35,4 +49,52 @@ export function scanStored(
 /** Watches the keys that begin with `prefix`. */
 export function watchStored(context: KeyspaceContext, prefix: Key, options: WatchOptions): Watch<Stored> {
   return new Watch<Stored>(context, prefix, options, (codec, value) => ({ codec, value }));
+}
+
+/** What to read. */
+export interface PageOptions {
+  /** Its number, from 0. */
+  readonly partition: number;
+  /** Only this keyspace; all of them if left out. Empty: the default one. */
+  readonly keyspace?: string;
+  /** Where to start: the cursor of an earlier page; from the beginning if left out. */
+  readonly cursor?: Uint8Array;
+  /** Bytes of one page, about; default 1 MiB. */
+  readonly bytesMax?: number;
+  /** Time of one page, in ms. */
+  readonly timeoutMs?: number;
+  /** Ends the wait for a page with CANCELLED. */
+  readonly signal?: AbortSignal;
+}
+
+const PAGE_NAMES = new Set(['partition', 'keyspace', 'cursor', 'bytesMax', 'timeoutMs', 'signal']);
+
+/**
+ * Yields the pages of one partition in key order, for export. Each is one linearizable read with retries of its own; the cursor carries on
+ * across leaders. Rejects as a read does; then no page was left out.
+ */
+export async function* scanPages(
+  context: KeyspaceContext,
+  options: PageOptions,
+): AsyncGenerator<ScanPage, void, undefined> {
+  checkNames('pages', options, PAGE_NAMES);
+  const { partition, keyspace = '', bytesMax = SCAN_BYTES_MAX } = options;
+  const allKeyspaces = options.keyspace === undefined;
+  if (!isIntegerIn(partition, 0, PARTITIONS_MAX - 1))
+    throw invalid(`partition must be from 0 to ${PARTITIONS_MAX - 1}`);
+  if (typeof keyspace !== 'string' || Buffer.byteLength(keyspace) > KEYSPACE_BYTES_MAX)
+    throw invalid(`keyspace must be text of at most ${KEYSPACE_BYTES_MAX} bytes`);
+  if (!isIntegerIn(bytesMax, 1, 8 * SCAN_BYTES_MAX))
+    throw invalid(`bytesMax must be from 1 to ${8 * SCAN_BYTES_MAX}`);
+  const timeoutMs = timeoutOf(context, options);
+  let cursor = options.cursor ?? NO_BYTES;
+  do {
+    const spec = createSpec('scan', asPage, keyspace, NO_BYTES, performance.now() + timeoutMs);
+    spec.scan = { partition, cursor, bytesMax, allKeyspaces };
+    spec.signal = options.signal ?? null;
+    const page = await context.runner.submit(spec);
+    assert(page.cursor.length === 0 || !bytesEqual(page.cursor, cursor), 'a page moves its cursor on');
+    cursor = page.cursor;
+    yield page;
+  } while (cursor.length > 0);
 }

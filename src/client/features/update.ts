@@ -4,10 +4,25 @@
  * INVARIANT: what was computed is written at most once: after a write with an unknown outcome nothing is computed anew, since
  * a second value would be built upon the first.
  */
+
 import { RingkeepError } from '../../common/errors.ts';
-import type { LivingOptions, PutOptions, ReadOptions } from '../calls/options.ts';
-import { Patience } from './call-deadline.ts';
-import type { Entry, Receipt } from '../calls/results.ts';
+import {
+  type CallDefaults,
+  checkAck,
+  checkNames,
+  checkTtl,
+  type Entry,
+  invalid,
+  type Key,
+  type LivingOptions,
+  OPTION_NAMES,
+  type PutOptions,
+  type ReadOptions,
+  type Receipt,
+  refuseLeaderAck,
+  timeoutOf,
+} from '../calls/index.ts';
+import { CallDeadline } from './call-deadline.ts';
 
 /** What an update came to. */
 export interface UpdateResult<T> {
@@ -21,8 +36,8 @@ export interface UpdateResult<T> {
 
 /** The operations that the loop is made of. */
 export interface UpdateTarget<T> {
-  getEntry(key: string | Uint8Array, options: ReadOptions): Promise<Entry<T> | undefined>;
-  put(key: string | Uint8Array, value: T, options: PutOptions): Promise<Receipt>;
+  getEntry(key: Key, options: ReadOptions): Promise<Entry<T> | undefined>;
+  put(key: Key, value: T, options: PutOptions): Promise<Receipt>;
 }
 
 /** Longest pause before it is tried again, in ms. Half of it on average, so that many writers do not meet again. */
@@ -32,25 +47,29 @@ function pauseMs(calls: number): number {
   return Math.random() * Math.min(PAUSE_MS_MAX, 2 ** calls);
 }
 
-/** Runs the loop until a write has taken effect, the function wants none, or `deadline` (monotonic ms) has passed. */
+/** Runs the loop until a write has taken effect, the function wants none, or the time of the call is over. */
 export async function runUpdate<T>(
+  defaults: CallDefaults,
   target: UpdateTarget<T>,
-  key: string | Uint8Array,
+  key: Key,
   compute: (current: T | undefined) => T | undefined | Promise<T | undefined>,
   options: LivingOptions,
-  deadline: number,
 ): Promise<UpdateResult<T>> {
+  checkNames('update', options, OPTION_NAMES.living);
   const { ack, ttlMs } = options;
-  const patience = new Patience(options, deadline);
+  checkTtl(ttlMs);
+  if (typeof compute !== 'function') throw invalid('update takes a function that computes the value');
+  refuseLeaderAck(checkAck(ack, defaults.ack));
+  const deadline = new CallDeadline(options, timeoutOf(defaults, options));
   for (let calls = 1; ; calls++) {
-    const entry = await target.getEntry(key, { ...patience.left, read: 'linearizable' });
+    const entry = await target.getEntry(key, { ...deadline.left, read: 'linearizable' });
     const value = await compute(entry?.value);
     if (value === undefined) return { value: entry?.value, receipt: null, calls };
     const condition = entry === undefined ? { ifAbsent: true } : { ifVersion: entry.version };
     const level = { ...(ack === undefined ? {} : { ack }), ...(ttlMs === undefined ? {} : { ttlMs }) };
-    const receipt = await target.put(key, value, { ...patience.left, ...level, ...condition });
+    const receipt = await target.put(key, value, { ...deadline.left, ...level, ...condition });
     if (receipt.applied) return { value, receipt, calls };
-    if (await patience.pause(pauseMs(calls))) continue;
+    if (await deadline.pause(pauseMs(calls))) continue;
     const text = `others have written in each of the ${calls} times that it was tried`;
     throw new RingkeepError('DEADLINE_EXCEEDED', text, 'not_applied');
   }

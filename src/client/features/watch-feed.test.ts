@@ -2,12 +2,17 @@ import { expect, it } from 'vitest';
 import type { Changes } from '../../wire/protocol/messages.ts';
 import type { KeyspaceContext } from './context.ts';
 import { WatchFeed } from './watch-feed.ts';
-import { WatchTurns } from './watch-slots.ts';
+import { WatchSlots } from './watch-slots.ts';
 
 /** The changes of a partition whose answers are given; each says whether the log has more. */
 function feedOf(answers: Changes[]): WatchFeed {
-  const engine = { cluster: { partitions: 1 }, submit: () => Promise.resolve(answers.shift()) };
-  const context = { engine, name: '', turns: new WatchTurns() } as unknown as KeyspaceContext;
+  const runner = { submit: () => Promise.resolve(answers.shift()) };
+  const context = {
+    runner,
+    cluster: { partitions: 1 },
+    name: '',
+    watchSlots: new WatchSlots(),
+  } as unknown as KeyspaceContext;
   const range = { from: new Uint8Array(0), to: new Uint8Array(0), prefix: new Uint8Array(0) };
   const options = { context, range, keysOnly: true, waitMs: 0, signal: new AbortController().signal };
   return new WatchFeed(0, options, { index: 0, skip: 0, cursor: null });

@@ -5,19 +5,23 @@
  * INVARIANT: of each key, versions are told in rising order, each once.
  */
 import { setTimeout as delay } from 'node:timers/promises';
+import { NO_BYTES } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { SCAN_BYTES_MAX } from '../../common/limits.ts';
-import type { Changes, Change as WireChange } from '../../wire/protocol/index.ts';
+import type { Changes, Reply, Change as WireChange } from '../../wire/protocol/index.ts';
+import {
+  type Answered,
+  createSpec,
+  detached,
+  type ScanPage,
+  type ScanRow,
+  unexpected,
+} from '../calls/index.ts';
+import { isLostForGood, retryClass } from '../engine/index.ts';
 import type { KeyspaceContext } from './context.ts';
-import { DEFAULT_READ, NO_WRITE } from '../engine/operation.ts';
 import { behind, type Range } from './range.ts';
-import type { ScanPage, ScanRow } from '../calls/results.ts';
-import { isLostForGood, retryClass } from '../engine/retry-policy.ts';
-import { type PageQuery, readPage } from './scan.ts';
+import { defaultPageBytes, readPage, scanQuery } from './scan.ts';
 import type { Position } from './watch-position.ts';
 
-const NO_BYTES = new Uint8Array(0);
-const PAGE_BYTES_MIN = 16 * 1024;
 /** Time for an answer beside what it may wait for news, ms: a failover takes one or two seconds. */
 const ANSWER_MS = 10_000;
 /** Pause after an answer without news that came at once, as from a node that has too many to wait for; and after a failure. */
@@ -86,18 +90,18 @@ export class WatchFeed {
 
   async #follow(): Promise<Fed[]> {
     const { index, skip } = this.#position;
-    const { turns } = this.#options.context;
-    await turns.enter();
-    const waitMs = turns.patience(this.#options.waitMs);
+    const { watchSlots } = this.#options.context;
+    await watchSlots.enter();
+    const waitMs = watchSlots.waitMs(this.#options.waitMs);
     let askedAt = 0;
     let changes: Changes;
     try {
-      changes = await this.#patiently(() => {
+      changes = await this.#retrying(() => {
         askedAt = performance.now();
         return this.#ask({ waitMs });
       });
     } finally {
-      turns.leave();
+      watchSlots.leave();
     }
     // What is missing may have been written before the question.
     if (!changes.more) this.toldAt = askedAt;
@@ -147,75 +151,50 @@ export class WatchFeed {
 
   #nextPage(cursor: Uint8Array): Promise<ScanPage> {
     const { context, range, signal, keysOnly } = this.#options;
-    const query: PageQuery = {
-      range,
-      content: keysOnly ? 'SCAN_KEYS' : 'SCAN_ROWS',
-      ...{
-        reverse: false,
-        limit: Number.POSITIVE_INFINITY,
-        pageBytes: 0,
-        timeoutMs: ANSWER_MS,
-        signal,
-        view: '',
-      },
-    };
     // The cursor of a page begins with the keyspace; that of a position is the key alone.
     const rest: Range = { ...range, from: cursor.length === 0 ? range.from : cursor };
-    return this.#patiently(() =>
-      readPage(context, this.partition, { ...query, range: rest }, NO_BYTES, Number.POSITIVE_INFINITY),
-    );
+    const query = scanQuery(context, rest, keysOnly ? 'SCAN_KEYS' : 'SCAN_ROWS', {
+      timeoutMs: ANSWER_MS,
+      signal,
+    });
+    return this.#retrying(() => readPage(context, this.partition, query, NO_BYTES, Number.POSITIVE_INFINITY));
   }
 
   /** What has changed next, up to an index at most, of the keys before the cursor. */
   async #catchUp(cursor: Uint8Array, until: number): Promise<Fed[]> {
     const { index, skip } = this.#position;
-    const answer = await this.#patiently(() => this.#ask({ waitMs: 0, to: cursor }));
+    const answer = await this.#retrying(() => this.#ask({ waitMs: 0, to: cursor }));
     const changes = answer.changes.filter(({ version }) => version <= until);
     return this.#fed({ ...answer, changes, index: Math.min(answer.index, until) }, index, skip, cursor);
   }
 
-  #ask(
-    more: {
-      readonly waitMs: number;
-      readonly now?: boolean;
-      readonly to?: Uint8Array;
-    },
-    answerMs = ANSWER_MS,
-  ): Promise<Changes> {
+  #ask(more: { waitMs: number; now?: boolean; to?: Uint8Array }, answerMs = ANSWER_MS): Promise<Changes> {
     const { context, range, signal, keysOnly } = this.#options;
-    const { engine, name } = context;
-    const bytesMax = Math.max(PAGE_BYTES_MIN, Math.floor(SCAN_BYTES_MAX / engine.cluster.partitions));
+    const bytesMax = defaultPageBytes(context.cluster.partitions);
     const { from, to } = range;
     const asked = { partition: this.partition, after: this.#position.index, now: false, from, to };
-    return engine.submit<Changes>({
-      kind: 'watch',
-      shape: 'changes',
-      keyspace: name,
-      key: NO_BYTES,
-      deadline: performance.now() + more.waitMs + answerMs,
-      ...NO_WRITE,
-      scan: null,
-      watch: { ...asked, allKeyspaces: false, keysOnly, bytesMax, ...more },
-      ...DEFAULT_READ,
-      signal,
-    });
+    const deadline = performance.now() + more.waitMs + answerMs;
+    const spec = createSpec('watch', asChanges, context.name, NO_BYTES, deadline);
+    spec.watch = { ...asked, allKeyspaces: false, keysOnly, bytesMax, ...more };
+    spec.signal = signal;
+    return context.runner.submit(spec);
   }
 
   /** Repeats what fails for want of a leader, or the like, for as long as it takes. */
-  async #patiently<R>(ask: () => Promise<R>): Promise<R> {
+  async #retrying<R>(ask: () => Promise<R>): Promise<R> {
     for (;;) {
       try {
         const answer = await ask();
         this.#hasAnswer = true;
         return answer;
       } catch (error) {
-        if (!this.#isPassing(error) || this.#options.signal.aborted) throw error;
+        if (!this.#isTransient(error) || this.#options.signal.aborted) throw error;
         await this.#pause(PAUSE_MS);
       }
     }
   }
 
-  #isPassing(error: unknown): boolean {
+  #isTransient(error: unknown): boolean {
     if (!(error instanceof RingkeepError) || isLostForGood(error)) return false;
     // Somebody speaks an earlier protocol for a while, as in an upgrade that has gone back.
     return retryClass(error.code) !== 'never' || (error.code === 'VERSION_MISMATCH' && this.#hasAnswer);
@@ -236,4 +215,11 @@ export class WatchFeed {
 
 function changeOf({ keyspace, key, value, codec, version, expiresAt }: ScanRow): WireChange {
   return { keyspace, key, version, deleted: false, value, codec, expiresAt, touched: false };
+}
+
+/** Reads the answer to a question of a watch. */
+export function asChanges(reply: Reply, operation: Answered): Changes {
+  const { changes, ...told } = reply.changes ?? unexpected(reply, operation);
+  const kept = changes.map((one) => ({ ...one, key: detached(one.key), value: detached(one.value) }));
+  return { changes: kept, ...told };
 }

@@ -6,11 +6,10 @@
 import { isUint8Array } from 'node:util/types';
 import { pack } from 'msgpackr';
 import { asBuffer } from '../../common/bytes.ts';
-import { RingkeepError } from '../../common/errors.ts';
 import { isCount } from '../../common/json-shape.ts';
 import { PARTITIONS_MAX } from '../../common/limits.ts';
 import { xxh64 } from '../../common/xxh64.ts';
-import { CODEC_TAGS, decodeValue } from '../calls/codec.ts';
+import { invalid, tokenParts } from '../calls/index.ts';
 import type { Range } from './range.ts';
 
 /** Of one partition. */
@@ -56,25 +55,10 @@ function isRow(row: unknown): row is TokenRow {
  * @throws RingkeepError INVALID_ARGUMENT if it is none, or of another watch
  */
 export function positionsOf(token: string, fingerprint: string): Map<number, Position> {
-  let parts: unknown;
-  try {
-    parts = decodeValue(CODEC_TAGS.msgpack, Buffer.from(token, 'base64url'));
-  } catch {
-    parts = null;
-  }
-  if (
-    !Array.isArray(parts) ||
-    parts[0] !== TOKEN_VERSION ||
-    !Array.isArray(parts[2]) ||
-    !parts[2].every(isRow)
-  )
-    throw new RingkeepError('INVALID_ARGUMENT', 'this is not the token of a watch');
-  if (parts[1] !== fingerprint)
-    throw new RingkeepError(
-      'INVALID_ARGUMENT',
-      'the token is of a watch of other keys, or of another cluster',
-    );
-  const rows: TokenRow[] = parts[2];
+  const [version, watched, rows] = tokenParts(token);
+  if (version !== TOKEN_VERSION || !Array.isArray(rows) || !rows.every(isRow))
+    throw invalid('this is not the token of a watch');
+  if (watched !== fingerprint) throw invalid('the token is of a watch of other keys, or of another cluster');
   return new Map(
     rows.map(([partition, index, skip, cursor]) => [
       partition,

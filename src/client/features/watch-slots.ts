@@ -10,7 +10,7 @@ const OPEN_MAX = STREAM_IN_FLIGHT_MAX / 4;
 const BUSY_WAIT_MS = 500;
 
 /** The places of one client. */
-export class WatchTurns {
+export class WatchSlots {
   #open = 0;
   readonly #waiting: (() => void)[] = [];
 
@@ -21,7 +21,7 @@ export class WatchTurns {
   }
 
   /** How long a question may wait for news that would like to for `waitMs`. */
-  patience(waitMs: number): number {
+  waitMs(waitMs: number): number {
     return this.#open <= OPEN_MAX / 2 ? waitMs : Math.min(waitMs, BUSY_WAIT_MS);
   }
 

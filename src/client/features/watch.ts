@@ -4,10 +4,9 @@
  * INVARIANT: of each partition at most one answer is held; a partition whose changes nobody takes is not asked any further.
  */
 import { setMaxListeners } from 'node:events';
-import { RingkeepError } from '../../common/errors.ts';
-import { decodeValue } from '../calls/codec.ts';
-import type { Key, KeyspaceContext } from './context.ts';
-import { checkNames, checkSignal } from '../calls/options.ts';
+import { asBuffer, NO_BYTES } from '../../common/bytes.ts';
+import { checkNames, checkSignal, decodedOrBytes, invalid, type Key } from '../calls/index.ts';
+import type { KeyspaceContext } from './context.ts';
 import { isEmpty, partitionsOf, RANGE_NAMES, type Range, type RangeOptions, rangeOf } from './range.ts';
 import { type Fed, type FeedOptions, WatchFeed } from './watch-feed.ts';
 import { fingerprintOf, type Position, positionsOf, tokenOf } from './watch-position.ts';
@@ -85,9 +84,9 @@ export class Watch<T = unknown> implements AsyncIterable<Change<T>> {
   constructor(context: KeyspaceContext, prefix: Key, options: WatchOptions, decode: Decode = decodedOrBytes) {
     checkNames('watch', options, WATCH_NAMES);
     if (options.from !== undefined && options.snapshot === true)
-      throw new RingkeepError('INVALID_ARGUMENT', 'from and snapshot exclude each other');
+      throw invalid('from and snapshot exclude each other');
     if (options.from !== undefined && typeof options.from !== 'string')
-      throw new RingkeepError('INVALID_ARGUMENT', 'from must be the token of a watch');
+      throw invalid('from must be the token of a watch');
     this.#context = context;
     this.#options = options;
     this.#decode = decode;
@@ -110,9 +109,9 @@ export class Watch<T = unknown> implements AsyncIterable<Change<T>> {
   }
 
   async #start(): Promise<WatchFeed[]> {
-    const { engine, requestTimeoutMs, name } = this.#context;
-    if (engine.cluster.partitions === 0) await engine.ready(performance.now() + requestTimeoutMs);
-    const { clusterId, partitions } = engine.cluster;
+    const { runner, cluster, requestTimeoutMs, name } = this.#context;
+    if (cluster.partitions === 0) await runner.ready(requestTimeoutMs);
+    const { clusterId, partitions } = cluster;
     const fingerprint = fingerprintOf(clusterId, name, this.#range);
     const { from, snapshot = false, keysOnly = false } = this.#options;
     const context = this.#context;
@@ -126,10 +125,10 @@ export class Watch<T = unknown> implements AsyncIterable<Change<T>> {
     const known = from === undefined ? null : positionsOf(from, fingerprint);
     const own = isEmpty(this.#range) ? [] : partitionsOf(this.#range, partitions);
     if (known !== null && !own.every((partition) => known.has(partition)))
-      throw new RingkeepError('INVALID_ARGUMENT', 'the token does not speak of all partitions');
+      throw invalid('the token does not speak of all partitions');
     const feeds = await Promise.all(
       own.map(async (partition) => {
-        const given = snapshot ? { index: 0, skip: 0, cursor: new Uint8Array(0) } : known?.get(partition);
+        const given = snapshot ? { index: 0, skip: 0, cursor: NO_BYTES } : known?.get(partition);
         const position = given ?? (await WatchFeed.now(partition, options));
         this.#positions.set(partition, position);
         return new WatchFeed(partition, options, position);
@@ -169,8 +168,7 @@ export class Watch<T = unknown> implements AsyncIterable<Change<T>> {
 
   /** Yields the changes, to one loop. */
   async *[Symbol.asyncIterator](): AsyncGenerator<Change<T>, void, undefined> {
-    if (this.#iterating)
-      throw new RingkeepError('INVALID_ARGUMENT', 'a watch has one loop; make another watch');
+    if (this.#iterating) throw invalid('a watch has one loop; make another watch');
     this.#iterating = true;
     try {
       yield* this.#changes(await this.#started);
@@ -184,7 +182,7 @@ export class Watch<T = unknown> implements AsyncIterable<Change<T>> {
   async *#changes(feeds: readonly WatchFeed[]): AsyncGenerator<Change<T>, void, undefined> {
     const { signal } = this.#ending;
     const { keysOnly = false } = this.#options;
-    const recorder = keysOnly ? null : this.#context.engine.recorder;
+    const recorder = keysOnly ? null : this.#context.recorder;
     const recorded = recorder?.beginWatch() ?? '';
     const load = async (feed: WatchFeed): Promise<Loaded> => ({ feed, fed: await feed.next() });
     const inbox = new Inbox<Loaded>();
@@ -208,31 +206,25 @@ export class Watch<T = unknown> implements AsyncIterable<Change<T>> {
 
 /** Hands out what promises come to, in the order in which they do. */
 class Inbox<T> {
-  readonly #come: (() => T)[] = [];
+  readonly #settled: Promise<T>[] = [];
   #waiting: (() => void) | null = null;
 
   await(promise: Promise<T>): void {
-    const take = (give: () => T): void => {
-      this.#come.push(give);
+    const settled = (): void => {
+      this.#settled.push(promise);
       this.#waiting?.();
       this.#waiting = null;
     };
-    promise.then(
-      (value) => take(() => value),
-      (error: unknown) =>
-        take(() => {
-          throw error;
-        }),
-    );
+    promise.then(settled, settled);
   }
 
   async next(): Promise<T> {
-    if (this.#come.length === 0) {
+    if (this.#settled.length === 0) {
       await new Promise<void>((resolve) => {
         this.#waiting = resolve;
       });
     }
-    return this.#come.shift()!();
+    return this.#settled.shift()!;
   }
 }
 
@@ -246,7 +238,7 @@ function told<T>(
   const type = deleted ? 'delete' : touched ? 'touch' : 'put';
   return {
     type,
-    key: Buffer.from(key.buffer, key.byteOffset, key.length).toString('utf8'),
+    key: asBuffer(key).toString('utf8'),
     keyBytes: key,
     value: type === 'put' ? (decode?.(codec, value) as T) : undefined,
     version,
@@ -254,14 +246,4 @@ function told<T>(
     expiresAt: expiresAt || null,
     initial,
   };
-}
-
-/** A watch must not end for good at a value that nobody here understands. */
-function decodedOrBytes(codec: number, value: Uint8Array): unknown {
-  try {
-    return decodeValue(codec, value);
-  } catch (error) {
-    if (!(error instanceof RingkeepError)) throw error;
-    return value;
-  }
 }

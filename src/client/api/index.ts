@@ -1,0 +1,12 @@
+/** The objects that a program holds: the client, its keyspaces, its administration. A put begins in keyspace.ts. */
+export {
+  ClientAdmin,
+  type HotOptions,
+  type SaltCounterOptions,
+  type SaltedKey,
+  type SaltOptions,
+  type UnsaltOptions,
+} from './admin.ts';
+export { createClient, RingkeepClient } from './client.ts';
+export type { ConnectOptions } from './connect-options.ts';
+export { Keyspace, type KeyspaceOptions } from './keyspace.ts';

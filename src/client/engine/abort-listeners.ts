@@ -1,0 +1,27 @@
+/** Which operations a signal ends. A signal gets one listener for all of them: adding another takes as long as it has listeners. */
+import type { Operation } from './operation.ts';
+
+/** The signals of the open operations of one client. */
+export class AbortListeners {
+  readonly #bySignal = new Map<AbortSignal, Set<Operation>>();
+  readonly #onAbort: (event: Event) => void;
+
+  constructor(cancel: (operation: Operation) => void) {
+    this.#onAbort = ({ target }) => {
+      for (const operation of this.#bySignal.get(target as AbortSignal) ?? []) cancel(operation);
+    };
+  }
+
+  add(signal: AbortSignal, operation: Operation): void {
+    const operations = this.#bySignal.get(signal) ?? new Set();
+    if (operations.size === 0) signal.addEventListener('abort', this.#onAbort);
+    this.#bySignal.set(signal, operations.add(operation));
+  }
+
+  remove(signal: AbortSignal, operation: Operation): void {
+    const operations = this.#bySignal.get(signal);
+    if (!operations?.delete(operation) || operations.size > 0) return;
+    this.#bySignal.delete(signal);
+    signal.removeEventListener('abort', this.#onAbort);
+  }
+}

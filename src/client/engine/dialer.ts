@@ -1,0 +1,81 @@
+/** Opens the streams of one client, with its hello, and ends its lanes when it is closed. Where to and when is for its routes to say. */
+
+import type { RingkeepError } from '../../common/errors.ts';
+import {
+  type Connector,
+  makeHello,
+  type SessionHandlers,
+  type Subscription,
+  type WatchHandlers,
+} from '../../wire/protocol/index.ts';
+import type { ClusterFacts } from './cluster-facts.ts';
+import { Lane, type LaneOwner, type LaneSink } from './lane.ts';
+
+/** The part of the wire that a client needs. */
+export type Transport = Pick<Connector, 'openSession' | 'watchTopology'>;
+
+/** What streams are opened with. */
+export interface DialOptions {
+  readonly transport: Transport;
+  readonly clientId: Uint8Array;
+  readonly connectTimeoutMs: number;
+}
+
+/** The lanes of one client. */
+export class Dialer {
+  readonly #options: DialOptions;
+  readonly #cluster: ClusterFacts;
+  readonly #sink: LaneSink;
+  readonly #lanes = new Set<Lane>();
+  readonly #closeWaiters: (() => void)[] = [];
+  #isClosed = false;
+
+  constructor(options: DialOptions, cluster: ClusterFacts, sink: LaneSink) {
+    this.#options = options;
+    this.#cluster = cluster;
+    this.#sink = sink;
+  }
+
+  /** Opens a lane; `expectedNode` is empty for any. */
+  openLane(address: string, expectedNode: string, owner: LaneOwner): Lane {
+    const { transport, clientId, connectTimeoutMs } = this.#options;
+    const hello = makeHello({ role: 'client', clusterId: this.#cluster.clusterId, clientId, expectedNode });
+    const open = (handlers: SessionHandlers) =>
+      transport.openSession(address, hello, handlers, { connectTimeoutMs });
+    const ended = (lane: Lane, error: RingkeepError): void => {
+      this.#lanes.delete(lane);
+      owner.ended(lane, error);
+      this.#finishClose();
+    };
+    const lane = new Lane(address, open, { ...owner, ended }, this.#sink);
+    this.#lanes.add(lane);
+    return lane;
+  }
+
+  /** Watches the topology, until its caller ends that. */
+  watchTopology(address: string, handlers: WatchHandlers): Subscription {
+    const { transport, clientId, connectTimeoutMs } = this.#options;
+    const hello = makeHello({ role: 'client', clusterId: this.#cluster.clusterId, clientId });
+    return transport.watchTopology(address, hello, handlers, { connectTimeoutMs });
+  }
+
+  /** Ends all lanes. */
+  close(): void {
+    this.#isClosed = true;
+    for (const lane of this.#lanes) lane.close();
+    this.#finishClose();
+  }
+
+  /** Resolves once it was closed and the last lane has ended. */
+  whenClosed(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#closeWaiters.push(resolve);
+      this.#finishClose();
+    });
+  }
+
+  #finishClose(): void {
+    if (this.#isClosed && this.#lanes.size === 0)
+      for (const resolve of this.#closeWaiters.splice(0)) resolve();
+  }
+}
