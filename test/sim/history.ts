@@ -5,7 +5,7 @@
  */
 import { checkKey, type KeyReport } from '../../src/check/key-check.ts';
 import { SEARCH_LIMITS } from '../../src/check/search.ts';
-import { historyCondition } from '../../src/client/engine/history.ts';
+import { historyCondition } from '../../src/client/features/history.ts';
 import type { HistoryEvent } from '../../src/common/history.ts';
 import { toJson } from '../../src/common/text.ts';
 import type { Operation } from './client-checks.ts';

@@ -19,15 +19,10 @@ import {
   Session,
   timeoutOf,
 } from '../calls/index.ts';
-import {
-  type ClientEvents,
-  ClientReporter,
-  HistoryRecorder,
-  OperationRunner,
-  type Transport,
-} from '../engine/index.ts';
+import { type ClientEvents, ClientReporter, OperationRunner, type Transport } from '../engine/index.ts';
 import {
   checkCache,
+  HistoryRecorder,
   leaseClockAt,
   NearCache,
   type PageOptions,

@@ -246,11 +246,11 @@ export class SequenceWindows<W extends SequencedWrite = SequencedWrite> {
     return spec.ack === 'ACK_ALL' || (spec.ack === 'ACK_DEFAULT' && this.#ackAllKeyspaces.has(spec.keyspace));
   }
 
-  #of({ partition, waitsForAll: whole }: W): Window<W> {
-    const name = partition * 2 + (whole ? 1 : 0);
+  #of({ partition, waitsForAll }: W): Window<W> {
+    const name = partition * 2 + (waitsForAll ? 1 : 0);
     let window = this.#windows.get(name);
     if (window === undefined) {
-      const sequences = new PartitionSequences(whole ? this.#ackAllClientId : NO_BYTES);
+      const sequences = new PartitionSequences(waitsForAll ? this.#ackAllClientId : NO_BYTES);
       window = { sequences, waiting: [], head: 0, ended: 0 };
       this.#windows.set(name, window);
     }

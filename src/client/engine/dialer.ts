@@ -8,7 +8,7 @@ import {
   type Subscription,
   type WatchHandlers,
 } from '../../wire/protocol/index.ts';
-import type { ClusterFacts } from './cluster-facts.ts';
+import type { ClusterFacts } from './cluster-view.ts';
 import { Lane, type LaneOwner, type LaneSink } from './lane.ts';
 
 /** The part of the wire that a client needs. */

@@ -8,12 +8,12 @@ import { RingkeepError } from '../../common/errors.ts';
 import { goesToLeader, lessLoaded } from '../../common/replica-choice.ts';
 import type { Topology } from '../../common/topology.ts';
 import { type Subscription, saltedWay, type Welcome } from '../../wire/protocol/index.ts';
+import { type Target, TopologyView } from './cluster-view.ts';
 import type { HotKeys } from './hot-keys.ts';
 import type { Lane } from './lane.ts';
 import type { Operation } from './operation.ts';
 import { Rotation } from './rotation.ts';
 import { isFatal, type Routes, type RoutesHost } from './routes.ts';
-import { type Target, TopologyView } from './topology-view.ts';
 
 /** One node's stream, or the pause until the next try. */
 interface NodeLane {

@@ -3,9 +3,9 @@
  *
  * A linearizable get may go to a copy of its key, the first time that it is sent. Whoever has failed once goes home, where the answer certainly is.
  *
- * Increments whose caller does not want the counter may go to a sub-counter, at their
- * first attempt. There they stay: a retry goes where the first attempt may have counted. A sub-counter that is closed takes no increments, but
- * for ever says which ones it has taken: what it has not, starts over at home. So does what cannot be sent to its sub-counter the first time.
+ * An increment whose caller does not want the counter may go to a sub-counter, at its first attempt. There it stays: a retry goes where the
+ * first attempt may have counted. A sub-counter that is closed takes no increments, but for ever says which ones it has taken: what it has
+ * not, starts over at home. So does what cannot be sent to its sub-counter the first time.
  * INVARIANT: an operation starts over only before its first attempt, or after the sub-counter has said that it has not counted there and never
  * will.
  */

@@ -1,5 +1,5 @@
 /**
- * Those who wait for the cluster to be reachable (`db.ready()`), without a timer each: the engine's sweep
+ * Those who wait for the cluster to be reachable (`db.ready()`), without a timer each: the runner's sweep
  * serves them.
  */
 import { RingkeepError } from '../../common/errors.ts';

@@ -4,7 +4,7 @@
  */
 
 import type { RingkeepError } from '../../common/errors.ts';
-import type { ClusterFacts } from './cluster-facts.ts';
+import type { ClusterFacts } from './cluster-view.ts';
 import type { Dialer } from './dialer.ts';
 import type { ClientReporter } from './events.ts';
 import type { Lane } from './lane.ts';

@@ -15,13 +15,12 @@ import type { OperationSpec } from '../calls/index.ts';
 import { AbortListeners } from './abort-listeners.ts';
 import * as attempts from './attempts.ts';
 import { Backlog, weightOf } from './backlog.ts';
-import { ClusterFacts } from './cluster-facts.ts';
+import { ClusterFacts } from './cluster-view.ts';
 import { SequenceWindows } from './dedup.ts';
 import { Dialer, type DialOptions } from './dialer.ts';
 import { DirectRoutes } from './direct.ts';
 import type { ClientReporter } from './events.ts';
 import { Hedging, isOverdue, isSlow } from './hedging.ts';
-import type { HistoryRecorder } from './history.ts';
 import { HotKeys } from './hot-keys.ts';
 import type { Lane } from './lane.ts';
 import { attemptTimeMs, Operation } from './operation.ts';
@@ -38,12 +37,20 @@ const ROUTE_POLL_MS = 200;
 /** Most of an attempt's time, ms, that is kept back, so that the server's own answer arrives first. */
 const ANSWER_MARGIN_MS = 50;
 
+/** Is told of each operation as it ends, before its caller. */
+export interface Recorder {
+  /** The time that becomes `Operation.calledAt`. */
+  clock(): number;
+  succeeded(operation: Operation, result: unknown, reply: Reply): void;
+  failed(operation: Operation, error: RingkeepError): void;
+}
+
 /** What a runner is given. */
 export interface RunnerOptions extends DialOptions {
   readonly mode: 'routed' | 'direct';
   readonly endpoints: readonly string[];
   readonly reporter: ClientReporter;
-  readonly recorder: Pick<HistoryRecorder, 'clock' | 'succeeded' | 'failed'> | null;
+  readonly recorder: Recorder | null;
   readonly retry: RetryOptions;
   /** Names the deduplication sessions of writes that wait for every voter (dedup.ts). */
   readonly ackAllClientId: Uint8Array;

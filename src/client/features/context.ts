@@ -1,6 +1,7 @@
 /** What the features of one keyspace are given. A file of its own, since each of them needs it. */
 import type { CallDefaults } from '../calls/index.ts';
-import type { ClusterFacts, HistoryRecorder, OperationRunner } from '../engine/index.ts';
+import type { ClusterFacts, OperationRunner } from '../engine/index.ts';
+import type { HistoryRecorder } from './history.ts';
 import type { LeaseClock } from './lease-clock.ts';
 import type { WatchSlots } from './watch-slots.ts';
 

@@ -1,7 +1,8 @@
-/** What is made of several operations: scans, watches, read views, the near cache, leases and locks, updates, calls for many keys. */
+/** What is built on single operations: scans, watches, read views, the near cache, leases, locks, updates, calls for many keys, histories. */
 export * from './bulk.ts';
 export { mapBounded } from './concurrency.ts';
 export type { KeyspaceContext } from './context.ts';
+export { HistoryRecorder } from './history.ts';
 export { Lease } from './lease.ts';
 export { type LeaseClock, leaseClockAt, processLeaseClock, steeredClocks } from './lease-clock.ts';
 export { type Lock, takeLease, takeLock, tryLock } from './lock.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { nodeRecord, partitionRecord, topologyOf } from '../../../test/support/client-network.ts';
-import { TopologyView } from './topology-view.ts';
+import { TopologyView } from './cluster-view.ts';
 
 const NODES = [nodeRecord('n1'), nodeRecord('n2'), nodeRecord('n3')];
 

@@ -29,7 +29,7 @@ import {
   type ScanPage,
   type ScanRow,
 } from '../calls/index.ts';
-import type { Operation } from './operation.ts';
+import type { Operation, Recorder } from '../engine/index.ts';
 
 /**
  * Returns what a reader will get. Not the caller's value: it may be changed after the call, and a codec may not give back
@@ -78,7 +78,7 @@ function itemOutput(
 }
 
 /** Turns ended operations, and changes that were told, into history events. A page of a scan is a read of each of its rows; what it shows to be absent is not recorded. */
-export class HistoryRecorder {
+export class HistoryRecorder implements Recorder {
   readonly #client: string;
   readonly #record: (event: HistoryEvent) => void;
   #watches = 0;
