@@ -58,6 +58,7 @@ export interface OperationSpec<R = unknown> {
 /** What is known of an operation when its last reply has come. */
 export interface Answered {
   readonly spec: OperationSpec;
+  readonly isWrite: boolean;
   /** Of a scan: those of all its replies. */
   readonly rows: ScanRow[] | null;
   /** Above 0: a sub-counter has answered, not the key's home. */
@@ -70,11 +71,8 @@ export interface Answered {
  */
 export type ResultOf<R> = (reply: Reply, operation: Answered) => R;
 
-/** The kinds of operations that change nothing. */
-export const READ_KINDS: ReadonlySet<OperationSpec['kind']> = new Set(['get', 'scan', 'watch']);
-
 /** Refuses a reply that does not fit its request. */
-export function unexpected(reply: Reply, { spec: { kind } }: Answered): never {
-  const outcome = READ_KINDS.has(kind) ? 'not_applied' : 'unknown';
+export function unexpected(reply: Reply, { spec: { kind }, isWrite }: Answered): never {
+  const outcome = isWrite ? 'unknown' : 'not_applied';
   throw new RingkeepError('INTERNAL', `a ${kind} was answered by a ${reply.result}`, outcome);
 }

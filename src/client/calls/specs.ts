@@ -109,7 +109,8 @@ export function getSpec<R>(
   key: Key,
   options: ReadOptions,
 ): OperationSpec<R> {
-  if (options !== NO_OPTIONS) checkNames('get', options, OPTION_NAMES.get);
+  if (options === NO_OPTIONS) return callSpec(defaults, 'get', resultOf, encodeKey(key), options);
+  checkNames('get', options, OPTION_NAMES.get);
   const level = checkRead(options);
   const spec = callSpec(defaults, 'get', resultOf, encodeKey(key), options);
   spec.level = level;

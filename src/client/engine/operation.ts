@@ -13,7 +13,7 @@ import {
   type ScanOperation,
   type WatchOperation,
 } from '../../wire/protocol/index.ts';
-import { type Answered, detached, type OperationSpec, READ_KINDS, type ScanRow } from '../calls/index.ts';
+import { type Answered, detached, type OperationSpec, type ScanRow } from '../calls/index.ts';
 import type { PartitionSequences, SequencedWrite } from './dedup.ts';
 import type { RetryOptions } from './retry-policy.ts';
 import type { Trace } from './tracing.ts';
@@ -101,7 +101,7 @@ export class Operation implements SequencedWrite, Answered {
   constructor(spec: OperationSpec) {
     this.spec = spec;
     this.deadline = spec.deadline;
-    this.isWrite = !READ_KINDS.has(spec.kind);
+    this.isWrite = spec.kind !== 'get' && spec.kind !== 'scan' && spec.kind !== 'watch';
     this.range = spec.scan ?? spec.watch;
     this.viewNode = spec.scan === null ? '' : nodeOfView(spec.scan.view ?? '');
     this.isDeduplicated = this.isWrite && spec.kind !== 'salt';
