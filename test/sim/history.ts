@@ -5,7 +5,7 @@
  */
 import { checkKey, type KeyReport } from '../../lab/check/key-check.ts';
 import { SEARCH_LIMITS } from '../../lab/check/search.ts';
-import { historyCondition } from '../../src/client/history.ts';
+import { historyCondition } from '../../src/client/features/history.ts';
 import type { HistoryEvent } from '../../src/common/history.ts';
 import { toJson } from '../../src/common/text.ts';
 import type { Operation } from './client-checks.ts';

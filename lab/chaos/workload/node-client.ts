@@ -4,18 +4,11 @@
  */
 import { randomBytes } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
-import { decodeValue } from '#src/client/codec.ts';
+import { decodeValue } from '../../client/calls/index.ts';
 import { CLIENT_ID_BYTES } from '#src/common/limits.ts';
 import { toJson } from '#src/common/text.ts';
 import { grpcConnector } from '#src/wire/dial/index.ts';
-import {
-  LINEARIZABLE_GET,
-  makeHello,
-  QUORUM_GET,
-  type Reply,
-  type Request,
-  type Session,
-} from '#src/wire/protocol/index.ts';
+import { LINEARIZABLE_GET, makeHello, QUORUM_GET, type Reply, type Request, type Session } from '#src/wire/protocol/index.ts';
 import { rawRequest } from './raw-request.ts';
 
 const TIME_MS = 2_000;

@@ -5,8 +5,7 @@
  * INVARIANT: numbers that are written differently never become the same key: only whole numbers that JavaScript holds
  * exactly, in their plain form, are taken as keys.
  */
-import { CODEC_TAGS, encodeValue } from '../../client/codec.ts';
-import { encodeKey } from '../../client/options.ts';
+import { CODEC_TAGS, encodeKey, encodeValue } from '../../client/calls/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { type Fields, isFields } from '../../common/json-shape.ts';
 import { invalid, parseExact, parseJson, sourceOf } from '../shared/index.ts';

@@ -4,18 +4,9 @@
  */
 import { type Command, Option } from 'commander';
 import type { RangeOptions, ScannedEntry, ScannedKey, Watch } from '../../client/index.ts';
-import { type Stored, scanStored, watchStored } from '../../client/stored.ts';
+import { type Stored, scanStored, watchStored } from '../client/features/index.ts';
 import { keyJson } from '../../common/text.ts';
-import {
-  count,
-  given,
-  inKeyspace,
-  type KeyspaceFlags,
-  note,
-  print,
-  printResult,
-  withKeyspace,
-} from '../shared/index.ts';
+import { count, given, inKeyspace, type KeyspaceFlags, note, print, printResult, withKeyspace } from '../shared/index.ts';
 import { shownValue } from './shown-value.ts';
 
 interface RangeFlags extends KeyspaceFlags, RangeOptions {

@@ -5,15 +5,9 @@
  */
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { Ack } from '../../client/index.ts';
-import { ACKS } from '../../client/options.ts';
+import { ACKS } from '../client/calls/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import {
-  PARTITIONS_MAX,
-  PROTOCOL_MAX,
-  PROTOCOL_MIN,
-  REPLICATION_FACTOR_MAX,
-  VALUE_BYTES_CEILING,
-} from '../../common/limits.ts';
+import { PARTITIONS_MAX, PROTOCOL_MAX, PROTOCOL_MIN, REPLICATION_FACTOR_MAX, VALUE_BYTES_CEILING } from '../../common/limits.ts';
 import { LOG_LEVELS, type Log } from '../../common/log.ts';
 import type { NodeOptions } from '../../node/options.ts';
 import type { RouterOptions } from '../../router/index.ts';

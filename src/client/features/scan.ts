@@ -1,0 +1,256 @@
+/**
+ * Scans of a keyspace: pages of its partitions, merged into the order of the keys. Each page is one linearizable read with retries of its own, and
+ * says by its cursor where the next one begins, so it makes no difference which node answers that. Together they are no snapshot: a key that is
+ * there all the time is told once, one that comes or goes meanwhile may be told or not. A read view (read-view.ts) has pages of one moment.
+ * INVARIANT: of each partition at most one page is held and one under way; nothing is asked for while the caller has not used up what there is.
+ */
+
+import { asBuffer, NO_BYTES } from '../../common/bytes.ts';
+import { assert } from '../../common/errors.ts';
+import { SCAN_BYTES_MAX } from '../../common/limits.ts';
+import type { Reply, ScanContent } from '../../wire/protocol/index.ts';
+import {
+  type Answered,
+  checkNames,
+  checkSignal,
+  createSpec,
+  decodeValue,
+  detached,
+  invalid,
+  isIntegerIn,
+  type Key,
+  type ScanPage,
+  type ScanRow,
+  timeoutOf,
+  unexpected,
+} from '../calls/index.ts';
+import { mapBounded } from './concurrency.ts';
+import type { KeyspaceContext } from './context.ts';
+import { isEmpty, partitionsOf, RANGE_NAMES, type Range, type RangeOptions, rangeOf } from './range.ts';
+
+/** Options of a count. */
+export interface CountOptions extends RangeOptions {
+  /** Time of one page with all its retries, in ms. */
+  readonly timeoutMs?: number;
+  /** Ends it with CANCELLED. */
+  readonly signal?: AbortSignal;
+}
+
+/** Options of a scan. */
+export interface ScanOptions extends CountOptions {
+  /** From the last key to the first. */
+  readonly reverse?: boolean;
+  /** Ends after so many keys. */
+  readonly limit?: number;
+  /** Bytes of a page of one partition, about, from 1 to 1 MiB; default: 1 MiB divided by the number of partitions, at least 16 KiB. */
+  readonly pageBytes?: number;
+}
+
+/** A key that a scan has met. */
+export interface ScannedKey {
+  /** The key as text. One that is not UTF-8 has replacement characters here: use `keyBytes`. */
+  readonly key: string;
+  /** The key itself. */
+  readonly keyBytes: Uint8Array;
+  /** Version of the write that produced its value; 0 for a salted counter. */
+  readonly version: number;
+  /** When it goes, in ms since 1970 by the clock of its partition's leader; null: it stays. */
+  readonly expiresAt: number | null;
+}
+
+/** A key with its value. */
+export interface ScannedEntry<T = unknown> extends ScannedKey {
+  /** Decoded by the codec it was stored with. */
+  readonly value: T;
+}
+
+const COUNT_NAMES: ReadonlySet<string> = new Set([...RANGE_NAMES, 'timeoutMs', 'signal']);
+const SCAN_NAMES: ReadonlySet<string> = new Set([...COUNT_NAMES, 'reverse', 'limit', 'pageBytes']);
+const PAGE_BYTES_MIN = 16 * 1024;
+
+/** What pages are asked for. */
+export interface PageQuery {
+  readonly range: Range;
+  readonly content: ScanContent;
+  readonly reverse: boolean;
+  /** Rows of all pages; Infinity: no bound. */
+  readonly limit: number;
+  /** 0: the default. */
+  readonly pageBytes: number;
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal | null;
+  /** Id of the read view that is read; empty: none is. */
+  readonly view: string;
+}
+
+/** Checks the options of a scan. */
+export function scanQuery(
+  context: KeyspaceContext,
+  range: Range,
+  content: ScanContent,
+  options: ScanOptions,
+): PageQuery {
+  checkNames('scan', options, SCAN_NAMES);
+  const { reverse = false, limit = Number.POSITIVE_INFINITY, pageBytes } = options;
+  if (typeof reverse !== 'boolean') throw invalid('reverse must be true or false');
+  if (limit !== Number.POSITIVE_INFINITY && !isIntegerIn(limit, 0))
+    throw invalid('limit must be a whole number from 0');
+  if (pageBytes !== undefined && !isIntegerIn(pageBytes, 1, SCAN_BYTES_MAX))
+    throw invalid(`pageBytes must be from 1 to ${SCAN_BYTES_MAX}`);
+  const timeoutMs = timeoutOf(context, options);
+  const signal = checkSignal(options.signal);
+  return { range, content, reverse, limit, pageBytes: pageBytes ?? 0, timeoutMs, signal, view: '' };
+}
+
+/** Returns the bytes of a page of one partition, where the caller names none. */
+export function defaultPageBytes(partitions: number): number {
+  return Math.max(PAGE_BYTES_MIN, Math.floor(SCAN_BYTES_MAX / partitions));
+}
+
+/** Reads the answer to a scan. */
+export function asPage(reply: Reply, operation: Answered): ScanPage {
+  const { cursor, index = 0, count = 0, view = '' } = reply.rows ?? unexpected(reply, operation);
+  return { rows: operation.rows ?? [], cursor: detached(cursor), index, count, view };
+}
+
+/** Asks for one page. */
+export function readPage(
+  { runner, cluster, name }: KeyspaceContext,
+  partition: number,
+  query: PageQuery,
+  cursor: Uint8Array,
+  rowsMax: number,
+  viewUse: 'VIEW_NONE' | 'VIEW_OPEN' | 'VIEW_CLOSE' = 'VIEW_NONE',
+): Promise<ScanPage> {
+  const { range, content, reverse, timeoutMs, signal, view, pageBytes } = query;
+  const spec = createSpec('scan', asPage, name, NO_BYTES, performance.now() + timeoutMs);
+  spec.signal = signal;
+  spec.scan = {
+    partition,
+    cursor,
+    bytesMax: pageBytes || defaultPageBytes(cluster.partitions),
+    allKeyspaces: false,
+    from: range.from,
+    to: range.to,
+    reverse,
+    content,
+    view,
+    viewUse,
+    // Always a bound: nodes that know none do not tell all that is needed here.
+    rowsMax: Math.min(rowsMax, 2 ** 31),
+  };
+  return runner.submit(spec);
+}
+
+/** Yields the rows of a query in one partition, behind `cursor`, a page at a time and none that is empty. Reads one page ahead. */
+export async function* partitionPages(
+  context: KeyspaceContext,
+  partition: number,
+  query: PageQuery,
+  cursor: Uint8Array = NO_BYTES,
+): AsyncGenerator<readonly ScanRow[], void, undefined> {
+  let left = query.limit;
+  let ahead: Promise<ScanPage> | null = readPage(context, partition, query, cursor, left);
+  while (ahead !== null) {
+    const page: ScanPage = await ahead;
+    left -= page.rows.length;
+    ahead =
+      page.cursor.length === 0 || left <= 0 ? null : readPage(context, partition, query, page.cursor, left);
+    // Looked at when it is needed; until then its failure is nobody's.
+    ahead?.catch(() => undefined);
+    if (page.rows.length > 0) yield page.rows;
+  }
+}
+
+/** A partition in the merge: the page at hand, its next row, and the pages to come. */
+interface Run {
+  readonly rows: readonly ScanRow[];
+  at: number;
+  readonly pages: AsyncIterator<readonly ScanRow[], void>;
+}
+
+/** Keeps `runs` sorted by their next rows; the one whose row comes first in the scan is last. */
+function insertRun(runs: Run[], run: Run, reverse: boolean): void {
+  const { key } = run.rows[run.at]!;
+  let low = 0;
+  for (let high = runs.length; low < high; ) {
+    const middle = (low + high) >> 1;
+    const { rows, at } = runs[middle]!;
+    const order = Buffer.compare(key, rows[at]!.key);
+    if (reverse ? order > 0 : order < 0) low = middle + 1;
+    else high = middle;
+  }
+  runs.splice(low, 0, run);
+}
+
+/** Yields the rows of a query in the order of their keys. `partitions`: where they may lie; absent: as the range says. */
+export async function* scanRows(
+  context: KeyspaceContext,
+  query: PageQuery,
+  partitions?: readonly number[],
+): AsyncGenerator<ScanRow, void, undefined> {
+  const { range, limit, reverse, timeoutMs } = query;
+  if (isEmpty(range) || limit === 0) return;
+  const { runner, cluster } = context;
+  if (cluster.partitions === 0) await runner.ready(timeoutMs);
+  const runs: Run[] = [];
+  const load = async (pages: Run['pages']): Promise<void> => {
+    const { done, value } = await pages.next();
+    if (!done) insertRun(runs, { rows: value, at: 0, pages }, reverse);
+  };
+  const asked = partitions ?? partitionsOf(range, cluster.partitions);
+  await Promise.all(asked.map((partition) => load(partitionPages(context, partition, query))));
+  for (let told = 0; told < limit; told++) {
+    const run = runs.pop();
+    if (run === undefined) return;
+    const row = run.rows[run.at++];
+    assert(row !== undefined, 'a partition without a row is not among those that are merged');
+    yield row;
+    if (run.at < run.rows.length) insertRun(runs, run, reverse);
+    else await load(run.pages);
+  }
+}
+
+/** Does `Keyspace.count`. */
+export async function countRows(
+  context: KeyspaceContext,
+  prefix: Key,
+  options: CountOptions,
+): Promise<number> {
+  const range = rangeOf(prefix, options);
+  checkNames('count', options, COUNT_NAMES);
+  const query = { ...scanQuery(context, range, 'SCAN_COUNT', options), pageBytes: SCAN_BYTES_MAX };
+  const { runner, cluster } = context;
+  if (isEmpty(range)) return 0;
+  if (cluster.partitions === 0) await runner.ready(query.timeoutMs);
+  let count = 0;
+  await mapBounded(partitionsOf(range, cluster.partitions), async (partition) => {
+    let cursor = NO_BYTES;
+    do {
+      const page = await readPage(context, partition, query, cursor, Number.POSITIVE_INFINITY);
+      count += page.count;
+      cursor = page.cursor;
+    } while (cursor.length > 0);
+  });
+  return count;
+}
+
+/** Returns a row's key as it is told. */
+export function keyOf({ key, version, expiresAt }: ScanRow): ScannedKey {
+  return { key: asBuffer(key).toString('utf8'), keyBytes: key, version, expiresAt: expiresAt || null };
+}
+
+/** Returns a row as it is told. */
+export function entryOf<T>(row: ScanRow): ScannedEntry<T> {
+  return { ...keyOf(row), value: decodeValue(row.codec, row.value) as T };
+}
+
+/** Yields what `told` makes of the rows of a query. */
+export async function* scanned<R>(
+  context: KeyspaceContext,
+  query: PageQuery,
+  told: (row: ScanRow) => R,
+  partitions?: readonly number[],
+): AsyncGenerator<R, void, undefined> {
+  for await (const row of scanRows(context, query, partitions)) yield told(row);
+}
