@@ -1,7 +1,7 @@
 /** The codecs of the hot messages, and the checksum. */
 import type { Bench } from 'tinybench';
 import { crc32c } from '#src/common/crc32c.ts';
-import { encodeEntry } from '#src/node/core/entry.ts';
+import { encodeEntry } from '#src/node/core/state/entry.ts';
 import { methods } from '#src/wire/codecs/schema.ts';
 import type { Reply } from '#src/wire/protocol/messages.ts';
 import type { PeerMessage } from '#src/wire/protocol/peer-messages.ts';

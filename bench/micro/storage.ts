@@ -3,7 +3,7 @@ import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Bench } from 'tinybench';
 import { NodeDisk } from '#src/common/disk/node-disk.ts';
-import { encodeValue, storeKey, TABLE_VALUES } from '#src/node/core/layout.ts';
+import { encodeValue, storeKey, TABLE_VALUES } from '#src/node/core/state/layout.ts';
 import { openLevelStore } from '#src/node/level-store.ts';
 import { openWal } from '#src/node/wal/wal.ts';
 import { BATCH, batchOf, keyOf, VALUE } from './samples.ts';

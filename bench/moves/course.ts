@@ -74,7 +74,7 @@ const OPEN_IN_FLIGHT = 4_096;
 const CLOSED_IN_FLIGHT = 64;
 /** Windows in which a rate may be kept up with. */
 const KNEE_TRIES = 3;
-/** Header of a stored value, and what stands before a row's key in a copy (src/node/core/layout.ts). */
+/** Header of a stored value, and what stands before a row's key in a copy (src/node/core/state/layout.ts). */
 const STORED_BYTES = 32 + 1 + 1;
 
 function sizeOf({ records, valueBytes, partitions }: MovesPace): Size {

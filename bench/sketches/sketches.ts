@@ -5,8 +5,8 @@
 import { NO_BYTES } from '#src/common/bytes.ts';
 import { HOT_KEYS_MAX } from '#src/common/limits.ts';
 import { createRandom } from '#src/common/random.ts';
-import { HotKeys } from '#src/node/core/hot-keys.ts';
-import { TopKeys } from '#src/node/core/top-keys.ts';
+import { HotKeyFinder } from '#src/node/core/hot-keys/finder.ts';
+import { TopKeys } from '#src/node/core/hot-keys/top-keys.ts';
 import type { Request } from '#src/wire/protocol/messages.ts';
 import { LINEARIZABLE_GET } from '#src/wire/protocol/reads.ts';
 import { Zipfian } from '../workload/zipfian.ts';
@@ -57,7 +57,7 @@ function topKeys(capacity: number): Sketch {
 
 /** What runs in a node: sampled, and forgetting, at `OPERATIONS_PER_MS`; what it tells is a share of what there was lately. */
 function inNode(): Sketch {
-  const hot = new HotKeys(SEED);
+  const hot = new HotKeyFinder(SEED);
   const fields = {
     id: 1,
     timeLeftMs: 0,

@@ -1,5 +1,5 @@
 /**
- * What a session has seen of each partition: the other half of reads at `session` (src/node/core/local-reads.ts). A session reads its
+ * What a session has seen of each partition: the other half of reads at `session` (src/node/core/reads/local-reads.ts). A session reads its
  * own writes and never goes back: a replica answers when it has decided what the session has seen there.
  * INVARIANT: `index` and the marks only grow, until a loss was told; a mark goes only when a state that holds it was seen.
  */

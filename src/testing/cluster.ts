@@ -13,7 +13,7 @@ import { partitionOf } from '../common/hash.ts';
 import { REQUEST_TIMEOUT_MS_MAX, TTL_MS_MAX } from '../common/limits.ts';
 import { createLog, silentLog } from '../common/log.ts';
 import { createRandom, type Random } from '../common/random.ts';
-import type { Leadership } from '../node/core/leadership.ts';
+import type { Leadership } from '../node/core/replication/leader.ts';
 import { type RunningRouter, startRouter } from '../router/index.ts';
 import type { Services } from '../wire/protocol/index.ts';
 import type { LossOptions, TestCluster, TestNode } from './api.ts';

@@ -1,6 +1,6 @@
 /** What the router has recorded, held against what is really so: who leads, and what the cluster has yet to come to by itself. */
 import { type NodeRecord, type PartitionRecord, quorumSize, type Topology } from '../common/topology.ts';
-import type { Leadership } from '../node/core/leadership.ts';
+import type { Leadership } from '../node/core/replication/leader.ts';
 import type { Engine } from '../node/shell/engine.ts';
 import { type Network, ROUTER } from './network.ts';
 import type { LocalNode } from './node.ts';

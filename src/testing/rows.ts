@@ -5,9 +5,9 @@
 import { randomBytes } from 'node:crypto';
 import { NO_BYTES } from '../common/bytes.ts';
 import { BATCH_OPERATIONS_MAX, CLIENT_ID_BYTES, MESSAGE_BYTES_TARGET } from '../common/limits.ts';
-import { type Command, NO_CONDITION } from '../node/core/entry.ts';
-import * as layout from '../node/core/layout.ts';
-import { SUB_ROWS } from '../node/core/sub-rows.ts';
+import { type Command, NO_CONDITION } from '../node/core/state/entry.ts';
+import * as layout from '../node/core/state/layout.ts';
+import { SUB_ROWS } from '../node/core/state/sub-rows.ts';
 import { keyAfter, type Page, type PageRange } from '../node/store.ts';
 import type { Led } from './overview.ts';
 

@@ -5,7 +5,7 @@ import { CODEC_TAGS, decodeValue, encodeValue } from '../../src/client/codec.ts'
 import { Session } from '../../src/client/session.ts';
 import { positionsOf, tokenOf } from '../../src/client/watch-position.ts';
 import { CODEC_COUNTER, toJson } from '../../src/common/text.ts';
-import * as layout from '../../src/node/core/layout.ts';
+import * as layout from '../../src/node/core/state/layout.ts';
 import { oneOf, type Target } from './target.ts';
 
 const PLAIN = [

@@ -29,13 +29,13 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'deduplication is off',
     breaks: ['G4', 11],
-    edits: [{ in: 'Sessions.lookup', variable: 'seen', to: 'undefined' }],
+    edits: [{ in: 'DedupTable.lookup', variable: 'seen', to: 'undefined' }],
     test: 'lets a request take effect once and gives a retry',
   },
   {
     name: 'a session is opened however old its time is',
     breaks: ['G4', 11],
-    edits: [{ in: 'Sessions.lookup', read: 'windowMs', to: 'Infinity' }],
+    edits: [{ in: 'DedupTable.lookup', read: 'windowMs', to: 'Infinity' }],
     test: 'opens a session only with a session time of less',
   },
   {
@@ -111,7 +111,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'a partition keeps any number of sessions',
     breaks: ['G9'],
-    edits: [{ in: 'Sessions.lookup', read: 'sessionsMax', to: 'Infinity' }],
+    edits: [{ in: 'DedupTable.lookup', read: 'sessionsMax', to: 'Infinity' }],
     test: 'refuses a session beyond the bound',
   },
   {

@@ -6,7 +6,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
   {
     name: 'a read is served without the confirmation of a quorum',
     breaks: ['G2', 'G6', 10],
-    edits: [{ in: 'ReadPath.settle', read: 'quorum', to: '0' }],
+    edits: [{ in: 'ReadIndex.settle', read: 'quorum', to: '0' }],
     simulation: 'isolation',
     reason: /invariant 10/,
   },
@@ -53,8 +53,8 @@ export const READ_MUTANTS: readonly Mutant[] = [
     name: 'a write of a salted key does not wait for its copies',
     breaks: ['G2', 12],
     edits: [
-      { in: 'HomeSalts.holds', returns: 'false' },
-      { in: 'HomeSalts.appended', call: 'assert', to: 'undefined' },
+      { in: 'HomeCopies.holds', returns: 'false' },
+      { in: 'HomeCopies.appended', call: 'assert', to: 'undefined' },
     ],
     simulation: 'plain',
     reason: /invariant 1[02]/,

@@ -31,8 +31,8 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         in: 'SnapshotReceiver.look',
-        call: 'Sessions.decode',
-        to: '{ ...$, sessions: new Sessions(this.#replica.sessionLimits) }',
+        call: 'DedupTable.decode',
+        to: '{ ...$, sessions: new DedupTable(this.#replica.dedupLimits) }',
       },
     ],
     simulation: 'repairs',

@@ -5,7 +5,7 @@
  * INVARIANT: a read that needs a bad block fails; what a start cuts out is told as lost until that is noted.
  */
 import { DiskError } from '../../src/common/disk/disk.ts';
-import type { KeyRange } from '../../src/node/core/key-range.ts';
+import type { KeyRange } from '../../src/node/core/reads/key-range.ts';
 import type { Page, PageRange, StoreRow } from '../../src/node/store.ts';
 
 /** Bytes of a store key that name the copy: partition and generation. */

@@ -9,8 +9,8 @@ import { toLatin1 } from '../../src/common/bytes.ts';
 import type { ErrorCode } from '../../src/common/errors.ts';
 import { partitionOf } from '../../src/common/hash.ts';
 import type { HistoryOutput } from '../../src/common/history.ts';
-import { decodeEntry } from '../../src/node/core/entry.ts';
-import { userKey } from '../../src/node/core/layout.ts';
+import { decodeEntry } from '../../src/node/core/state/entry.ts';
+import { userKey } from '../../src/node/core/state/layout.ts';
 import type {
   Condition,
   GetOperation,

@@ -10,8 +10,8 @@ import {
   type NodeRecord,
   type PartitionRecord,
 } from '../../src/common/topology.ts';
-import type { NodeCoreOptions } from '../../src/node/core/api.ts';
-import { Sessions } from '../../src/node/core/sessions.ts';
+import type { NodeCoreOptions } from '../../src/node/core/host/options.ts';
+import { DedupTable } from '../../src/node/core/state/dedup-table.ts';
 import type { StoreState } from '../../src/router/topology-store.ts';
 import { ClientChecks } from './client-checks.ts';
 import { ControlLinks } from './control-links.ts';
@@ -147,7 +147,7 @@ export class Cluster {
     };
     this.ghosts = Array.from(
       { length: shape.partitions },
-      (_, partition) => new GhostPartition(world, partition, new Sessions(limits)),
+      (_, partition) => new GhostPartition(world, partition, new DedupTable(limits)),
     );
     this.invariants = new Invariants(world, this.ghosts);
     this.rows = new RowChecks(world, this.ghosts);

@@ -4,8 +4,8 @@
  */
 import { partitionOf } from '../../src/common/hash.ts';
 import { quorumSize } from '../../src/common/topology.ts';
-import { splitUserKey } from '../../src/node/core/layout.ts';
-import type { Leadership } from '../../src/node/core/leadership.ts';
+import { splitUserKey } from '../../src/node/core/state/layout.ts';
+import type { Leadership } from '../../src/node/core/replication/leader.ts';
 import type { GhostPartition } from './ghost.ts';
 import type { Invariants } from './invariants.ts';
 import type { SimNode } from './sim-node.ts';

@@ -14,12 +14,12 @@ import {
   type Entry,
   type KeyCommand,
   keyCommands,
-} from '../../src/node/core/entry.ts';
-import { encodeRecord } from '../../src/node/core/once.ts';
-import type { ItemResult, WriteResult } from '../../src/node/core/result.ts';
-import { isSubSet, type SubSet } from '../../src/node/core/salt-sets.ts';
-import type { Sessions } from '../../src/node/core/sessions.ts';
-import { closedRow, isSaltCommand, openRow, type SaltCommand } from '../../src/node/core/sub-rows.ts';
+} from '../../src/node/core/state/entry.ts';
+import { encodeRecord } from '../../src/node/core/state/idempotency.ts';
+import type { ItemResult, WriteResult } from '../../src/node/core/state/result.ts';
+import { isSubSet, type SubSet } from '../../src/node/core/state/salt-sets.ts';
+import type { DedupTable } from '../../src/node/core/state/dedup-table.ts';
+import { closedSubRow, isSaltCommand, openSubRow, type SaltCommand } from '../../src/node/core/state/sub-rows.ts';
 import type { World } from './world.ts';
 
 /** One state of a key: from `index` on (until the next one) it has this content. */
@@ -90,13 +90,13 @@ export class GhostPartition {
   private readonly repeats = new Map<string, Verdict>();
   /** By key of the record: what the write came to that left it. */
   private readonly records = new Map<string, { readonly fingerprint: string; readonly verdict: Verdict }>();
-  private readonly sessions: Sessions;
+  private readonly sessions: DedupTable;
   /** Of salted counters. */
   private readonly subSets = new Map<string, SubSet>();
   /** Requests that were told `not_applied`, by name. */
   private readonly denied = new Set<string>();
 
-  constructor(world: World, partition: number, sessions: Sessions) {
+  constructor(world: World, partition: number, sessions: DedupTable) {
     this.world = world;
     this.partition = partition;
     this.sessions = sessions;
@@ -313,8 +313,8 @@ export class GhostPartition {
       this.world.count('counter unsalted');
     } else {
       const [open, closed] = [
-        openRow(command.counter, command.salted),
-        closedRow(command.counter, command.salted),
+        openSubRow(command.counter, command.salted),
+        closedSubRow(command.counter, command.salted),
       ].map(toLatin1);
       const [counting, ended] = [this.stateAt(open!, index), this.stateAt(closed!, index)];
       const isOpen = counting.kind === 'counter';

@@ -6,8 +6,8 @@
 import type { ScanPage, ScanRow } from '../../src/client/results.ts';
 import { toLatin1 } from '../../src/common/bytes.ts';
 import { CODEC_COUNTER } from '../../src/common/text.ts';
-import { keyCommands } from '../../src/node/core/entry.ts';
-import { userKey } from '../../src/node/core/layout.ts';
+import { keyCommands } from '../../src/node/core/state/entry.ts';
+import { userKey } from '../../src/node/core/state/layout.ts';
 import type {
   Changes,
   ScanOperation,

@@ -15,7 +15,7 @@ import {
   TABLE_EXPIRIES,
   TABLE_META,
   TABLE_VALUES,
-} from '../../src/node/core/layout.ts';
+} from '../../src/node/core/state/layout.ts';
 import type { StoreRow, StoreWrite } from '../../src/node/store.ts';
 import type { GhostPartition, KeyState } from './ghost.ts';
 import type { SimStore } from './sim-store.ts';

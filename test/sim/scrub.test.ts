@@ -4,7 +4,7 @@
  */
 import { describe, expect, it } from 'vitest';
 import { partitionOf } from '../../src/common/hash.ts';
-import { encodeValue, storeKey, TABLE_VALUES, userKey } from '../../src/node/core/layout.ts';
+import { encodeValue, storeKey, TABLE_VALUES, userKey } from '../../src/node/core/state/layout.ts';
 import type { PartitionScrub } from '../../src/wire/protocol/admin-messages.ts';
 import { Cluster, drawShape } from './cluster.ts';
 import type { SimNode } from './sim-node.ts';

@@ -4,8 +4,8 @@
  * read linearizably never goes back: then there is an order of all operations that explains every read.
  */
 import { toLatin1 } from '../../src/common/bytes.ts';
-import { userKey } from '../../src/node/core/layout.ts';
-import { closedRow, openRow } from '../../src/node/core/sub-rows.ts';
+import { userKey } from '../../src/node/core/state/layout.ts';
+import { closedSubRow, openSubRow } from '../../src/node/core/state/sub-rows.ts';
 import type { Operation } from './client-checks.ts';
 import type { GhostPartition } from './ghost.ts';
 import type { World } from './world.ts';
@@ -143,7 +143,7 @@ export class SpreadChecks {
     const set = this.ghosts[home]!.subSetOf(toLatin1(user));
     for (const partition of set?.partitions ?? []) {
       const { counter } = set!;
-      sum += contentOf(partition, openRow(counter, user)) + contentOf(partition, closedRow(counter, user));
+      sum += contentOf(partition, openSubRow(counter, user)) + contentOf(partition, closedSubRow(counter, user));
     }
     return sum;
   }

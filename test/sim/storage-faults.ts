@@ -1,5 +1,5 @@
 /** Faults of node disks: flipped bits, bad blocks, a full disk, slow fsyncs and reads, and one that fails and takes its process with it. */
-import { relativeKey } from '../../src/node/core/layout.ts';
+import { relativeKey } from '../../src/node/core/state/layout.ts';
 import type { StoreRow } from '../../src/node/store.ts';
 import { overlap, spanOf } from './bad-blocks.ts';
 import type { Injection } from './injection.ts';

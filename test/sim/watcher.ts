@@ -3,7 +3,7 @@
  * index that it has written down before. What it is told is for range-checks.ts to judge.
  */
 import type { Random } from '../../src/common/random.ts';
-import type { Leadership } from '../../src/node/core/leadership.ts';
+import type { Leadership } from '../../src/node/core/replication/leader.ts';
 import type { WatchOperation } from '../../src/wire/protocol/messages.ts';
 import type { RangeClient } from './range-client.ts';
 import { nextRange, pick, type ReaderSurroundings } from './scanner.ts';

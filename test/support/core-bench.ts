@@ -5,9 +5,9 @@
 import { PROTOCOL_MAX } from '../../src/common/limits.ts';
 import { makeReplicaId } from '../../src/common/replica-id.ts';
 import type { NodeRecord, PartitionRecord, Replica as ReplicaName } from '../../src/common/topology.ts';
-import type { CoreEvent, Effects, StoreEffect } from '../../src/node/core/effects.ts';
+import type { CoreEvent, Effects, StoreEffect } from '../../src/node/core/host/effects.ts';
 import { NodeCore } from '../../src/node/core/node-core.ts';
-import type { Replica } from '../../src/node/core/replica.ts';
+import type { Replica } from '../../src/node/core/replication/replica.ts';
 import type { StoreRow, StoreView } from '../../src/node/store.ts';
 import type { ReplicaMeta, WalEntry } from '../../src/node/wal/types.ts';
 import type { Reply, Request, SealReply } from '../../src/wire/protocol/messages.ts';

@@ -1,6 +1,6 @@
 /** Arbitrary entries of a partition's log, as properties (fast-check) draw them. */
 import fc from 'fast-check';
-import { type Entry, FINGERPRINT_BYTES } from '../../src/node/core/entry.ts';
+import { type Entry, FINGERPRINT_BYTES } from '../../src/node/core/state/entry.ts';
 
 const safe = fc.nat({ max: Number.MAX_SAFE_INTEGER });
 const bytes = fc.uint8Array({ maxLength: 300 });

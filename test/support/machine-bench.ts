@@ -2,7 +2,7 @@
  * A state machine over a map, for tests: entries are appended one by one, and what the machine asks of its store is carried
  * out when the test says so.
  */
-import type { StoreEffect } from '../../src/node/core/effects.ts';
+import type { StoreEffect } from '../../src/node/core/host/effects.ts';
 import {
   type Command,
   type Condition,
@@ -10,15 +10,15 @@ import {
   encodeEntry,
   NO_CONDITION,
   type RequestId,
-} from '../../src/node/core/entry.ts';
-import { EpochStarts } from '../../src/node/core/epoch-starts.ts';
-import { userKey } from '../../src/node/core/layout.ts';
-import { ReplicaLog } from '../../src/node/core/log.ts';
-import { Machine } from '../../src/node/core/machine.ts';
-import { Outcomes } from '../../src/node/core/outcomes.ts';
-import type { WriteResult } from '../../src/node/core/result.ts';
-import { SaltSets } from '../../src/node/core/salt-sets.ts';
-import { Sessions } from '../../src/node/core/sessions.ts';
+} from '../../src/node/core/state/entry.ts';
+import { EpochStarts } from '../../src/node/core/state/epoch-starts.ts';
+import { userKey } from '../../src/node/core/state/layout.ts';
+import { ReplicaLog } from '../../src/node/core/state/log.ts';
+import { Machine } from '../../src/node/core/state/machine.ts';
+import { Outcomes } from '../../src/node/core/state/outcomes.ts';
+import type { WriteResult } from '../../src/node/core/state/result.ts';
+import { SaltSets } from '../../src/node/core/state/salt-sets.ts';
+import { DedupTable } from '../../src/node/core/state/dedup-table.ts';
 
 /** A machine over a map, whose store effects are carried out when the test says so. */
 export class MachineBench {
@@ -40,7 +40,7 @@ export class MachineBench {
     const limits = { windowMs: 10_000, sequencesMax: 100, sessionsMax: 10 };
     const state = {
       mark: { index: 0, epoch: 0, logTime: 0 },
-      sessions: new Sessions(limits),
+      sessions: new DedupTable(limits),
       epochs: new EpochStarts(),
       salts: new SaltSets(),
       outcomes: new Outcomes(0, null),

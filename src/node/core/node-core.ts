@@ -20,31 +20,31 @@ import {
   toFailure,
 } from '../../wire/protocol/index.ts';
 import type { WalAppend } from '../wal/types.ts';
-import type { NodeCoreEvents, NodeCoreOptions, RestoreInput } from './api.ts';
-import { Checkpoints } from './checkpoints.ts';
-import { CopyBudget } from './copy-budget.ts';
-import { CopyRoom } from './copy-room.ts';
-import { type CoreFigures, figuresOf } from './core-figures.ts';
-import { type CoreEvent, type Effects, noEffects, type StoreEffect, type WalReadEffect } from './effects.ts';
-import type { Host, PeerBody, RequestHandle } from './host.ts';
-import { HotKeys } from './hot-keys.ts';
-import { userKey } from './layout.ts';
-import type { Leadership } from './leadership.ts';
+import type { NodeCoreEvents, NodeCoreOptions, RestoreInput } from './host/options.ts';
+import { Checkpoints } from './replication/checkpoints.ts';
+import { TransferBudget } from './transfers/budget.ts';
+import { DiskRoom } from './transfers/disk-room.ts';
+import { type CoreFigures, figuresOf } from './figures.ts';
+import { type CoreEvent, type Effects, noEffects, type StoreEffect, type WalReadEffect } from './host/effects.ts';
+import type { Host, PeerBody, RequestHandle } from './host/host.ts';
+import { HotKeyFinder } from './hot-keys/finder.ts';
+import { userKey } from './state/layout.ts';
+import type { Leadership } from './replication/leader.ts';
 import { OpenRequests } from './open-requests.ts';
-import { PeerProtocols } from './peer-protocols.ts';
-import { ReadViews } from './read-views.ts';
-import { nodeOfAnswer } from './relay.ts';
+import { PeerProtocols } from './host/peer-protocols.ts';
+import { ReadViews } from './reads/read-views.ts';
+import { nodeOfAnswer } from './hot-keys/relay.ts';
 import { ReplicaSet } from './replica-set.ts';
 import { saysTheSame } from './report.ts';
-import { checkClient, checkRequest, execute, handleOf, notLeader, partitionFor } from './requests.ts';
-import { SaltPolicy } from './salt-policy.ts';
-import { scanView } from './scan-page.ts';
-import { ScrubBook } from './scrub-book.ts';
-import { type StoreRead, StoreReads } from './store-reads.ts';
+import { checkClient, checkRequest, execute, handleOf, notLeader, partitionFor } from './admission.ts';
+import { SaltPolicy } from './hot-keys/salt-policy.ts';
+import { scanView } from './reads/scans.ts';
+import { ScrubScheduler } from './scrub/scheduler.ts';
+import { type StoreRead, StoreReads } from './state/store-queue.ts';
 import { joined, TopologyCache } from './topology-cache.ts';
-import { WalHolds } from './wal-holds.ts';
-import { WatchLoad } from './watch-load.ts';
-import { weigh } from './weights.ts';
+import { WalHolds } from './transfers/wal-holds.ts';
+import { WatchLoad } from './reads/watch-load.ts';
+import { weigh } from './memory-pressure.ts';
 
 /** Generations of one process run: boot * this + a counter, as a u32: 262,144 boots. Every snapshot attempt takes one. */
 export const GENERATIONS_PER_BOOT = 16_384;
@@ -53,7 +53,7 @@ const REPORT_MS = 1_000;
 export class NodeCore implements NodeCoreEvents, Host {
   readonly options: NodeCoreOptions;
   readonly replicas: ReplicaSet;
-  readonly scrubs: ScrubBook;
+  readonly scrubs: ScrubScheduler;
   now = 0;
   wall = 0;
   durableLsn = 0;
@@ -62,18 +62,18 @@ export class NodeCore implements NodeCoreEvents, Host {
   diskFull = false;
   overloaded = false;
   applyBehind = false;
-  sessionsFull = false;
+  dedupFull = false;
   #effects: Effects = noEffects();
   #lastLsn = 0;
   #nextGenerationOffset = 1;
-  readonly copies: CopyBudget;
-  readonly hot: HotKeys;
+  readonly copies: TransferBudget;
+  readonly hot: HotKeyFinder;
   readonly protocols: PeerProtocols;
   readonly keyCopies = { bytes: 0 };
   readonly watches = new WatchLoad();
   readonly views: ReadViews = new ReadViews(this);
   readonly #salting: SaltPolicy;
-  readonly room: CopyRoom;
+  readonly room: DiskRoom;
   readonly holds: WalHolds;
   #draining = false;
   #admitted = false;
@@ -93,12 +93,12 @@ export class NodeCore implements NodeCoreEvents, Host {
     this.protocols = new PeerProtocols(options.nodeId);
     this.#requests = new OpenRequests(options.requestsMax, options.requestBytesMax);
     this.replicas = new ReplicaSet(this, options.boot * GENERATIONS_PER_BOOT);
-    this.scrubs = new ScrubBook(options, this.replicas.byPartition);
+    this.scrubs = new ScrubScheduler(options, this.replicas.byPartition);
     this.#checkpoints = new Checkpoints(this);
-    this.copies = new CopyBudget(options.snapshotBytesPerSecond, options.snapshotChunkBytes);
-    this.hot = new HotKeys(options.boot);
+    this.copies = new TransferBudget(options.snapshotBytesPerSecond, options.snapshotChunkBytes);
+    this.hot = new HotKeyFinder(options.boot);
     this.#salting = new SaltPolicy(this);
-    this.room = new CopyRoom(options.copyReserveBytes);
+    this.room = new DiskRoom(options.copyReserveBytes);
     this.holds = new WalHolds(options.walHeldBytes);
   }
 
@@ -128,7 +128,7 @@ export class NodeCore implements NodeCoreEvents, Host {
     for (const replica of this.replicas.byPartition.values()) replica.tick();
     const weights = weigh(this.replicas.byPartition.values());
     this.overloaded = weights.overloaded;
-    this.sessionsFull = weights.sessionsFull;
+    this.dedupFull = weights.dedupFull;
     this.applyBehind = weights.applyBehind;
     this.#checkpoints.tick();
   }

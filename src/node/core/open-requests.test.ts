@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { RequestHandle } from './host.ts';
+import type { RequestHandle } from './host/host.ts';
 import { OpenRequests } from './open-requests.ts';
 
 const handle = (connection: number, id: number, bytes = 10): RequestHandle => ({

@@ -4,7 +4,7 @@
  * INVARIANT: a request is its handle, not its id: an id that is used again after a cancel gets no answer of its past.
  */
 import { assert } from '../../common/errors.ts';
-import type { RequestHandle } from './host.ts';
+import type { RequestHandle } from './host/host.ts';
 
 /** Requests by connection and id. */
 export class OpenRequests {

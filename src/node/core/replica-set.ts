@@ -10,11 +10,11 @@ import { mayCreateReplica, parseReplicaId } from '../../common/replica-id.ts';
 import type { PartitionRecord } from '../../common/topology.ts';
 import type { ReplicaReport } from '../../wire/protocol/index.ts';
 import type { RecoveredReplica, ReplicaMeta } from '../wal/types.ts';
-import type { RestoreInput } from './api.ts';
-import { decodeEntry, UnknownEntryError } from './entry.ts';
-import { EpochStarts } from './epoch-starts.ts';
-import { isBlind } from './execute.ts';
-import type { Host } from './host.ts';
+import type { RestoreInput } from './host/options.ts';
+import { decodeEntry, UnknownEntryError } from './state/entry.ts';
+import { EpochStarts } from './state/epoch-starts.ts';
+import { isBlind } from './state/apply.ts';
+import type { Host } from './host/host.ts';
 import {
   type AppliedMark,
   behindApplied,
@@ -26,21 +26,21 @@ import {
   TABLE_EPOCHS,
   TABLE_META,
   TABLE_OUTCOMES,
-  TABLE_SESSIONS,
-} from './layout.ts';
-import { ReplicaLog } from './log.ts';
-import { Machine, type MachineHooks, type MachineState } from './machine.ts';
-import { Outcomes } from './outcomes.ts';
-import { Replica } from './replica.ts';
-import { SaltSets } from './salt-sets.ts';
-import { type SessionLimits, Sessions, sessionLimits } from './sessions.ts';
+  TABLE_DEDUP,
+} from './state/layout.ts';
+import { ReplicaLog } from './state/log.ts';
+import { Machine, type MachineHooks, type MachineState } from './state/machine.ts';
+import { Outcomes } from './state/outcomes.ts';
+import { Replica } from './replication/replica.ts';
+import { SaltSets } from './state/salt-sets.ts';
+import { type DedupLimits, DedupTable, dedupLimits } from './state/dedup-table.ts';
 
 const BLANK: AppliedMark = { index: 0, epoch: 0, logTime: 0 };
 
 /** Returns the state before the first entry. */
-export function blankState(limits: SessionLimits): MachineState {
+export function blankState(limits: DedupLimits): MachineState {
   const tables = { epochs: new EpochStarts(), salts: new SaltSets(), outcomes: new Outcomes(0, null) };
-  return { mark: BLANK, sessions: new Sessions(limits), ...tables, checkpointIndex: 0 };
+  return { mark: BLANK, sessions: new DedupTable(limits), ...tables, checkpointIndex: 0 };
 }
 
 /** Returns the durable state of a replica that has promised nothing. */
@@ -93,7 +93,7 @@ export class ReplicaSet {
     };
     const log = new ReplicaLog(partition, (record) => this.#host.appendWal(record), start, recovered.epochs);
     try {
-      replaySessions(sessions, input.entries(partition, checkpointIndex + 1), mark.index);
+      replayDedup(sessions, input.entries(partition, checkpointIndex + 1), mark.index);
       log.load([...input.entries(partition, mark.index + 1)]);
     } catch (error) {
       const damaged = error instanceof DiskError && error.code === 'EIO';
@@ -112,8 +112,8 @@ export class ReplicaSet {
       : `it was made in incarnation ${made} of the directory`;
   }
 
-  #limits(): SessionLimits {
-    return sessionLimits(this.#host.options);
+  #limits(): DedupLimits {
+    return dedupLimits(this.#host.options);
   }
 
   #blank(): MachineState {
@@ -127,9 +127,9 @@ export class ReplicaSet {
       return bytes === undefined ? null : openRow(NO_BYTES, bytes);
     };
     const mark = rowOf(TABLE_META);
-    const table = rowOf(TABLE_SESSIONS);
+    const table = rowOf(TABLE_DEDUP);
     const epochs = rowOf(TABLE_EPOCHS);
-    const decoded = table === null ? null : Sessions.decode(table, this.#limits());
+    const decoded = table === null ? null : DedupTable.decode(table, this.#limits());
     const state = {
       mark: mark === null ? BLANK : decodeApplied(mark),
       salts: mark === null ? new SaltSets() : SaltSets.decode(behindApplied(mark)),
@@ -141,7 +141,7 @@ export class ReplicaSet {
     return {
       ...state,
       outcomes: new Outcomes(state.mark.index, rowOf(TABLE_OUTCOMES)),
-      sessions: decoded?.sessions ?? new Sessions(this.#limits()),
+      sessions: decoded?.sessions ?? new DedupTable(this.#limits()),
       checkpointIndex: decoded?.index ?? 0,
     };
   }
@@ -306,8 +306,8 @@ function restoreProblem(
 }
 
 /** Repeats the deduplication effects of entries that the store has applied since the table was written. */
-export function replaySessions(
-  sessions: Sessions,
+export function replayDedup(
+  sessions: DedupTable,
   entries: Iterable<{ index: number; payload: Uint8Array }>,
   appliedIndex: number,
 ): void {

@@ -1,6 +1,6 @@
 /** What a node tells the controller of a replica, and when two such reports differ in something that matters at once. */
 import type { ReplicaReport } from '../../wire/protocol/index.ts';
-import type { Replica } from './replica.ts';
+import type { Replica } from './replication/replica.ts';
 
 function stateOf({ meta, leadership, isLearner }: Replica): ReplicaReport['state'] {
   if (meta.damaged) return 'damaged';

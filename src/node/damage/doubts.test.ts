@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { LOST_RANGES_MAX } from '../../common/limits.ts';
-import { storeKey, storeRange, TABLE_META, TABLE_VALUES } from '../core/layout.ts';
-import { isLost } from '../core/lost-keys.ts';
+import { storeKey, storeRange, TABLE_META, TABLE_VALUES } from '../core/state/layout.ts';
+import { isLost } from '../core/state/lost-keys.ts';
 import { Doubts } from './doubts.ts';
 
 it('names every key that it was told, in few ranges, and no other one while there is room', () => {

@@ -1,9 +1,9 @@
 /** Collects the keys of one replica whose values are not known any more, and makes few ranges of them. */
 import { LOST_RANGES_MAX } from '../../common/limits.ts';
-import type { Command } from '../core/entry.ts';
-import { keyCommands } from '../core/entry.ts';
-import { needsOf } from '../core/execute.ts';
-import { ALL_KEYS, hexOf, isLost } from '../core/lost-keys.ts';
+import type { Command } from '../core/state/entry.ts';
+import { keyCommands } from '../core/state/entry.ts';
+import { needsOf } from '../core/state/apply.ts';
+import { ALL_KEYS, hexOf, isLost } from '../core/state/lost-keys.ts';
 import { overlap, type RowRange } from '../store.ts';
 import type { LostKeys } from '../wal/types.ts';
 

@@ -3,9 +3,9 @@
  * read within the call. Only for a partition's only voter: all that it holds counts as committed.
  */
 import { promisify } from 'node:util';
-import { DamagedRowError } from '../core/layout.ts';
-import { ReplicaLog } from '../core/log.ts';
-import { Machine, type MachineState } from '../core/machine.ts';
+import { DamagedRowError } from '../core/state/layout.ts';
+import { ReplicaLog } from '../core/state/log.ts';
+import { Machine, type MachineState } from '../core/state/machine.ts';
 import type { Store, StoreWrite } from '../store.ts';
 import type { WalEntry } from '../wal/types.ts';
 

@@ -6,13 +6,13 @@
  * names all keys.
  */
 import { NO_BYTES } from '../../common/bytes.ts';
-import { decodeEntry } from '../core/entry.ts';
-import { EpochStarts } from '../core/epoch-starts.ts';
-import * as layout from '../core/layout.ts';
-import type { MachineState } from '../core/machine.ts';
-import { blankState, replaySessions } from '../core/replica-set.ts';
-import { SaltSets } from '../core/salt-sets.ts';
-import { type SessionLimits, Sessions } from '../core/sessions.ts';
+import { decodeEntry } from '../core/state/entry.ts';
+import { EpochStarts } from '../core/state/epoch-starts.ts';
+import * as layout from '../core/state/layout.ts';
+import type { MachineState } from '../core/state/machine.ts';
+import { blankState, replayDedup } from '../core/replica-set.ts';
+import { SaltSets } from '../core/state/salt-sets.ts';
+import { type DedupLimits, DedupTable } from '../core/state/dedup-table.ts';
 import type { NodeStore } from '../level-store.ts';
 import { keyAfter, overlap, type RowRange, type StoreRow, type StoreWrite } from '../store.ts';
 import type { RecoveredReplica, ReplicaMeta, WalEntry } from '../wal/types.ts';
@@ -31,7 +31,7 @@ export interface Remains extends RecoveredReplica {
   /** Where its log really ended; null: not known. */
   readonly endIndex: number | null;
   readonly entries: (from: number) => Iterable<WalEntry>;
-  readonly limits: SessionLimits;
+  readonly limits: DedupLimits;
 }
 
 /** Returns how far the store says that it has applied a replica's log; 0 if it does not. */
@@ -111,7 +111,7 @@ class Salvage {
     await write(store, [
       markRow(now + 1),
       this.#sealed(layout.TABLE_EPOCHS, epochs.encode()),
-      this.#sealed(layout.TABLE_SESSIONS, sessions.encode(index)),
+      this.#sealed(layout.TABLE_DEDUP, sessions.encode(index)),
     ]);
     const lost = this.#doubts.ranges();
     const { broken: _, ...promise } = meta;
@@ -137,15 +137,15 @@ class Salvage {
     const blank = blankState(limits);
     const applied = this.#row(layout.TABLE_META);
     const mark = applied ? layout.decodeApplied(applied) : blank.mark;
-    const table = this.#row(layout.TABLE_SESSIONS);
-    const { sessions, index: tableIndex } = table ? Sessions.decode(table, limits) : { ...blank, index: 0 };
+    const table = this.#row(layout.TABLE_DEDUP);
+    const { sessions, index: tableIndex } = table ? DedupTable.decode(table, limits) : { ...blank, index: 0 };
     const shown = Math.max(mark.index, tableIndex, await this.#survey(mark.index));
     const from = this.#key(layout.TABLE_META);
     const isMarkHit = applied === null || lost.some((rows) => overlap(rows, { from, to: keyAfter(from) }));
     // The log's head went only when the store had it. If a whole mark says otherwise, the store has gone back.
     const index = Math.max(shown, firstIndex - 1);
     if (index > mark.index && !isMarkHit) this.#doubts.addAll();
-    replaySessions(sessions, entries(tableIndex + 1), index);
+    replayDedup(sessions, entries(tableIndex + 1), index);
     const epochs = EpochStarts.decode(this.#row(layout.TABLE_EPOCHS) ?? NO_BYTES);
     const state = {
       ...blank,

@@ -4,12 +4,12 @@
  */
 import { parseReplicaId } from '../../common/replica-id.ts';
 import type { PartitionRecord, Topology } from '../../common/topology.ts';
-import type { NodeCoreOptions } from '../core/api.ts';
-import { UnknownEntryError } from '../core/entry.ts';
-import { generationOf, storeRange } from '../core/layout.ts';
+import type { NodeCoreOptions } from '../core/host/options.ts';
+import { UnknownEntryError } from '../core/state/entry.ts';
+import { generationOf, storeRange } from '../core/state/layout.ts';
 import { GENERATIONS_PER_BOOT } from '../core/node-core.ts';
 import { blankMeta } from '../core/replica-set.ts';
-import { sessionLimits } from '../core/sessions.ts';
+import { dedupLimits } from '../core/state/dedup-table.ts';
 import type { NodeStore } from '../level-store.ts';
 import { overlap, type RowRange } from '../store.ts';
 import type { RecoveredReplica, ReplicaMeta, WalAppend } from '../wal/types.ts';
@@ -88,7 +88,7 @@ async function salvaged(
 ): Promise<Verdict> {
   const { partition } = replica;
   const remains = {
-    ...{ ...replica, store, lost, limits: sessionLimits(options) },
+    ...{ ...replica, store, lost, limits: dedupLimits(options) },
     endIndex: opened.ends.get(partition) ?? null,
     entries: (from: number) => opened.entries(partition, from),
   };

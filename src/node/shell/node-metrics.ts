@@ -1,8 +1,8 @@
 /** Prometheus metrics of a node. Labels come from fixed sets: operations, result codes, event names of our own. */
 import { Counter, createRegistry, Gauge, type Registry } from '../../common/metrics.ts';
 import type { Reply } from '../../wire/protocol/index.ts';
-import type { CoreFigures } from '../core/core-figures.ts';
-import type { CoreEvent } from '../core/effects.ts';
+import type { CoreFigures } from '../core/figures.ts';
+import type { CoreEvent } from '../core/host/effects.ts';
 import { SLOW_BATCH_MS, type StorageFigures } from '../storage-figures.ts';
 
 /** Figures read when somebody asks. */

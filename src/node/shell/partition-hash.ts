@@ -11,8 +11,8 @@ import {
   storeRange,
   TABLE_META,
   TABLE_VALUES,
-} from '../core/layout.ts';
-import type { Replica } from '../core/replica.ts';
+} from '../core/state/layout.ts';
+import type { Replica } from '../core/replication/replica.ts';
 import type { Page, Store, StoreView } from '../store.ts';
 
 const CHUNK_BYTES = 256 * 1024;

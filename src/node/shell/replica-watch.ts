@@ -4,9 +4,9 @@
  */
 import { DiskError } from '../../common/disk/disk.ts';
 import type { ReplicaFigures } from '../../wire/protocol/index.ts';
-import { storeRange } from '../core/layout.ts';
-import type { Leadership } from '../core/leadership.ts';
-import type { Replica } from '../core/replica.ts';
+import { storeRange } from '../core/state/layout.ts';
+import type { Leadership } from '../core/replication/leader.ts';
+import type { Replica } from '../core/replication/replica.ts';
 import type { LevelStore } from '../level-store.ts';
 
 interface Seen {

@@ -1,6 +1,6 @@
 /**
  * What nodes, routers and the command line say of a scrub alike: its shape (`PartitionScrub`), and when what it has found
- * bad counts as repaired. How one is carried out is the node's (src/node/core/scrub-round.ts).
+ * bad counts as repaired. How one is carried out is the node's (src/node/core/scrub/round.ts).
  */
 import type { PartitionRecord, Replica, Topology } from '../../common/topology.ts';
 import type { PartitionScrub } from './admin-messages.ts';

@@ -1,0 +1,96 @@
+/**
+ * What the leader of a salted counter's home has the leaders of its sub-counters do, and what these ask of it: each order is repeated under its number until it is
+ * answered, by whoever leads the partition by then. It decides nothing (home-counters.ts, counter-sums.ts).
+ */
+import { narrow } from '../../../common/text.ts';
+import type { CounterOrder, CounterOrderKind, CounterReply } from '../../../wire/protocol/index.ts';
+import type { Leadership } from '../replication/leader.ts';
+import { targetOf } from './relay.ts';
+import type { CounterSet } from '../state/salt-sets.ts';
+
+/** An order that is not answered is repeated after this, ms. */
+const RETRY_MS = 100;
+
+/** What the leader of a sub-counter has answered. */
+export interface CounterAnswer {
+  readonly closed: boolean;
+  readonly value: bigint;
+}
+
+/** An order on its way. */
+export interface PendingOrder {
+  /** Partition of the sub-counter. */
+  readonly partition: number;
+  readonly order: CounterOrder;
+  readonly done: (answer: CounterAnswer) => void;
+  sentAt: number;
+  /** How often it was sent. */
+  tries: number;
+}
+
+/** The orders of one leadership. */
+export class CounterOrders {
+  readonly #leadership: Leadership;
+  #last = 0;
+  /** Those that are not answered yet, by number. */
+  readonly #pendingOrders = new Map<number, PendingOrder>();
+
+  constructor(leadership: Leadership) {
+    this.#leadership = leadership;
+  }
+
+  /** Has something done with one sub-counter of a set, and tells the answer once, unless it is called off. */
+  order(
+    kind: CounterOrderKind,
+    key: Uint8Array,
+    counter: CounterSet,
+    partition: number,
+    done: (answer: CounterAnswer) => void,
+  ): PendingOrder {
+    this.#last += 1;
+    const { replica, host } = this.#leadership;
+    const order = {
+      kind,
+      home: replica.partition,
+      number: this.#last,
+      key,
+      set: counter.id,
+      delta: narrow(counter.delta),
+    };
+    const pending: PendingOrder = { partition, order, done, sentAt: host.now, tries: 0 };
+    this.#pendingOrders.set(order.number, pending);
+    this.#send(pending);
+    return pending;
+  }
+
+  /** Its answer is not wanted any more. */
+  callOff({ order }: PendingOrder): void {
+    this.#pendingOrders.delete(order.number);
+  }
+
+  #send(pending: PendingOrder): void {
+    const { host, replica, epoch } = this.#leadership;
+    const { partition, order } = pending;
+    pending.sentAt = host.now;
+    const to = targetOf(host.recordOf(partition), host.options.nodeId, pending.tries);
+    pending.tries += 1;
+    if (to === null) return;
+    host.send(partition, epoch, replica.meta.replica, to, { body: 'counterOrder', counterOrder: order });
+  }
+
+  onReply({ number, homeEpoch, closed, value }: CounterReply): void {
+    const pending = this.#pendingOrders.get(number);
+    if (homeEpoch !== this.#leadership.epoch || pending === undefined) return;
+    this.#pendingOrders.delete(number);
+    pending.done({ closed, value: BigInt(value) });
+  }
+
+  tick(): void {
+    const before = this.#leadership.host.now - RETRY_MS;
+    for (const pending of this.#pendingOrders.values()) if (pending.sentAt <= before) this.#send(pending);
+  }
+
+  end(): void {
+    this.#pendingOrders.clear();
+  }
+}

@@ -1,0 +1,82 @@
+/** Pages and read views at a leader, in moments that a simulation meets by chance only. */
+import { describe, expect, it } from 'vitest';
+import { CoreBench } from '../../../../test/support/core-bench.ts';
+import { toLatin1 } from '../../../common/bytes.ts';
+import { READ_VIEW_IDLE_MS, READ_VIEWS_MAX } from '../../../common/limits.ts';
+import { createRandom } from '../../../common/random.ts';
+import type { Reply, ScanOperation } from '../../../wire/protocol/messages.ts';
+
+const PAGE: ScanOperation = {
+  partition: 0,
+  cursor: Buffer.alloc(0),
+  bytesMax: 1_000_000,
+  allKeyspaces: false,
+};
+
+function led(): CoreBench {
+  const random = createRandom(1);
+  // Ids are to be unique.
+  const bench = new CoreBench(['a', 'b', 'c'], { random: () => random.next() });
+  bench.lead('a', 1);
+  bench.put('a', { sequence: 1, key: Buffer.from('k') });
+  bench.advance(100);
+  return bench;
+}
+
+function ask(bench: CoreBench, asked: Partial<ScanOperation>, node = 'a'): () => Reply | undefined {
+  const id = bench.put(node, { sequence: 1_000, operation: 'scan', scan: { ...PAGE, ...asked } });
+  return () => bench.node(node).replies.find((reply) => reply.id === id);
+}
+
+function told(reply: Reply | undefined): string {
+  return (
+    reply?.rows?.rows.map(({ key, value }) => `${toLatin1(key)}=${toLatin1(value)}`).join(' ') ??
+    reply?.failure?.code ??
+    'nothing yet'
+  );
+}
+
+describe('a page', () => {
+  it('is refused if keys were salted while it was read, and its reader leads no more', () => {
+    const bench = led();
+    const node = bench.node('a');
+    const answer = ask(bench, {});
+    node.disk = false;
+    bench.pump();
+    node.replica.machine.salts.set(Buffer.from('k'), {
+      partitions: [1],
+      automatic: false,
+      counter: { id: 1, delta: 1n },
+    });
+    node.replica.stepDown('in a test');
+    node.disk = true;
+    bench.pump();
+    expect(told(answer())).toBe('NOT_LEADER');
+  });
+});
+
+describe('a read view', () => {
+  it('is there while it is used, and gone a minute later', () => {
+    const bench = led();
+    const opened = ask(bench, { viewUse: 'VIEW_OPEN' });
+    bench.pump();
+    const { view } = opened()!.rows!;
+    bench.put('a', { sequence: 2, key: Buffer.from('k') }, Buffer.from('later'));
+    const read = (afterMs: number): string => {
+      bench.advance(afterMs);
+      const answer = ask(bench, { view: view! });
+      bench.pump();
+      return told(answer());
+    };
+    const almost = READ_VIEW_IDLE_MS - 1_000;
+    expect([read(almost), read(almost), read(READ_VIEW_IDLE_MS + 100)]).toEqual(['k=v', 'k=v', 'VIEW_GONE']);
+  });
+
+  it('is refused beyond their number, also if they are opened at once', () => {
+    const bench = led();
+    const answers = Array.from({ length: READ_VIEWS_MAX + 10 }, () => ask(bench, { viewUse: 'VIEW_OPEN' }));
+    bench.pump();
+    const refused = answers.filter((answer) => answer()?.failure?.code === 'OVERLOADED');
+    expect([refused.length, bench.node('a').core.views.size]).toEqual([10, READ_VIEWS_MAX]);
+  });
+});

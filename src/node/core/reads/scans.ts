@@ -1,0 +1,226 @@
+/**
+ * Pages of scans: rows of one partition in key order or against it, as a view shows them that was opened behind every decided write, or as a read
+ * view shows them that an earlier page has opened. Salted counters are shown with their sub-counters, which are summed up for each page, at the weaker
+ * level where no other is there; a read view cannot do that, and is not opened where there are some.
+ */
+import { NO_BYTES, toLatin1 } from '../../../common/bytes.ts';
+import type { DiskError } from '../../../common/disk/disk.ts';
+import { RingkeepError } from '../../../common/errors.ts';
+import { SCAN_BYTES_MAX, SCAN_ROWS_MAX } from '../../../common/limits.ts';
+import type { Request, Row, Rows, ScanOperation } from '../../../wire/protocol/index.ts';
+import type { Page } from '../../store.ts';
+import { damagedRead, failedRead, shown } from '../state/answers.ts';
+import type { Host, RequestHandle } from '../host/host.ts';
+import { type KeyRange, rangeOf } from './key-range.ts';
+import {
+  DamagedRowError,
+  decodeValue,
+  relativeKey,
+  type StoredValue,
+  splitUserKey,
+  storeKey,
+  TABLE_VALUES,
+  userKey,
+} from '../state/layout.ts';
+import type { Leadership } from '../replication/leader.ts';
+import { hasLostKeys, lostRefusal } from '../state/lost-keys.ts';
+import type { ReadViews, StateView } from './read-views.ts';
+
+/** Bytes of a scan's page. */
+export function pageBytes(asked: number): number {
+  return Math.min(Math.max(asked, 1), SCAN_BYTES_MAX);
+}
+
+/** Answers one page: as linearizable as a get. */
+export function scan(leadership: Leadership, handle: RequestHandle, request: Request): void {
+  const { replica, host } = leadership;
+  const { partition, machine } = replica;
+  const { keyspace } = request;
+  const { revision } = machine.salts;
+  const keeps = request.scan!.viewUse === 'VIEW_OPEN';
+  const refusal = keeps ? refusalOfView(leadership, keyspace) : null;
+  if (refusal !== null) return host.fail(handle, refusal);
+  machine.openView(false, (error, mark, view) => {
+    const drop = (): void => {
+      if (view !== undefined) host.store({ kind: 'closeView', view });
+      if (keeps) host.views.release();
+    };
+    if (error !== null || view === undefined) {
+      drop();
+      return host.fail(handle, failedRead(partition, error));
+    }
+    const state = { replica, view, generation: machine.generation, index: mark.index, keyspace };
+    readPage(host, state, request, (failure, rows) => {
+      if (!keeps || rows === null) drop();
+      if (rows === null) return host.fail(handle, failure ?? damagedRead(partition));
+      const done = (): void => {
+        if (keeps && host.isOpen(handle)) rows.view = host.views.keep(state);
+        else if (keeps) drop();
+        host.reply(handle, { result: 'rows', rows });
+      };
+      const again = (): void => {
+        if (keeps) drop();
+        if (replica.leadership !== leadership) host.fail(handle, deposed(partition));
+        else if (host.isOpen(handle)) scan(leadership, handle, request);
+      };
+      // The view may show a part of what has been salted or unsalted since.
+      if (machine.salts.revision !== revision) again();
+      else if (keeps || request.scan!.content === 'SCAN_KEYS') done();
+      else sumUp(leadership, handle, rows.rows, done, again);
+    });
+  });
+}
+
+function deposed(partition: number): RingkeepError {
+  return new RingkeepError('NOT_LEADER', 'deposed', 'not_applied', { partition });
+}
+
+/** Takes a place for a read view of a keyspace, or returns why there can be none. */
+function refusalOfView({ host, replica }: Leadership, keyspace: string): RingkeepError | null {
+  const { machine, partition } = replica;
+  const isSalted = [...machine.salts.all()].some(
+    ([name, { counter }]) =>
+      counter !== null && splitUserKey(Buffer.from(name, 'latin1')).keyspace === keyspace,
+  );
+  if (!isSalted) return host.views.reserve(partition);
+  const text =
+    'the keyspace has salted counters in this partition, which no read view can show; unsalt them before';
+  return new RingkeepError('COUNTER_SALTED', text, 'not_applied', { partition });
+}
+
+/** Answers a page of a read view that this node keeps, or gives the view up. */
+export function scanView(views: ReadViews, host: Host, handle: RequestHandle, request: Request): void {
+  const { view: id = '', viewUse, partition } = request.scan!;
+  if (viewUse === 'VIEW_CLOSE') {
+    views.close(id);
+    return host.reply(handle, { result: 'rows', rows: { rows: [], cursor: NO_BYTES } });
+  }
+  const state = views.use(id);
+  if (state === undefined) {
+    const text = 'the read view is gone: it was not used for a while, or its node has stopped';
+    return host.fail(handle, new RingkeepError('VIEW_GONE', text, 'not_applied', { partition }));
+  }
+  if (state.keyspace !== request.keyspace) {
+    views.released(id);
+    return host.fail(handle, new RingkeepError('INVALID_ARGUMENT', 'the read view is of another keyspace'));
+  }
+  readPage(host, state, request, (failure, rows) => {
+    views.released(id);
+    if (rows === null) host.fail(handle, failure ?? damagedRead(partition));
+    else host.reply(handle, { result: 'rows', rows });
+  });
+}
+
+/** The part of a range that a cursor has left. Going back it names the last key that was told, else one behind that. */
+function leftOf({ from, to }: KeyRange, { cursor, reverse }: ScanOperation): KeyRange {
+  if (cursor.byteLength === 0) return { from, to };
+  if (reverse) return { from, to: Buffer.compare(cursor, to) < 0 ? cursor : to };
+  return { from: Buffer.compare(cursor, from) > 0 ? cursor : from, to };
+}
+
+/** Reads one page; `rows` null: it failed, for bad rows without an error, and its replica is damaged. */
+function readPage(
+  host: Host,
+  { replica, view, generation, index }: StateView,
+  request: Request,
+  done: (error: RingkeepError | null, rows: Rows | null) => void,
+): void {
+  const { partition } = replica;
+  const scan = request.scan!;
+  const { reverse = false, rowsMax = 0, content = 'SCAN_ROWS' } = scan;
+  const { from, to } = leftOf(rangeOf(request.keyspace, scan), scan);
+  const took = (error: DiskError | null, page?: Page): void => {
+    if (error?.code === 'EIO') replica.readFailed('a page of a scan', error);
+    if (error !== null || page === undefined) return done(failedRead(partition, error), null);
+    const rows = pageRows(page, content === 'SCAN_ROWS');
+    if (rows === null) {
+      replica.markDamaged('a value failed its checksum in a scan');
+      return done(null, null);
+    }
+    const last = page.rows[page.rows.length - 1];
+    const lastKey = last === undefined ? NO_BYTES : relativeKey(last.key).subarray(1);
+    const next = reverse ? lastKey : Buffer.concat([lastKey, Buffer.of(0)]);
+    const cursor = page.more ? next : NO_BYTES;
+    const passed = !page.more ? { from, to } : reverse ? { from: next, to } : { from, to: next };
+    if (hasLostKeys(replica.meta, passed)) return done(lostRefusal(partition), null);
+    const count = content === 'SCAN_COUNT' ? rows.length : 0;
+    done(null, { rows: count > 0 ? [] : rows, cursor, index, count });
+  };
+  if (Buffer.compare(from, to) >= 0) return took(null, { rows: [], more: false });
+  host.store({
+    kind: 'readView',
+    view,
+    from: storeKey(partition, generation, TABLE_VALUES, from),
+    to: storeKey(partition, generation, TABLE_VALUES, to),
+    bytesMax: pageBytes(scan.bytesMax),
+    rowsMax: rowsMax > 0 ? Math.min(rowsMax, SCAN_ROWS_MAX) : SCAN_ROWS_MAX,
+    reverse,
+    done: took,
+  });
+}
+
+/** Has salted counters in a page show what they have come to; `again`: they have changed meanwhile. */
+function sumUp(
+  { replica, host, counters }: Leadership,
+  handle: RequestHandle,
+  rows: Row[],
+  done: () => void,
+  again: () => void,
+): void {
+  const { salts } = replica.machine;
+  const salted = salts.size === 0 ? [] : [...salts.all()].filter(([, { counter }]) => counter !== null);
+  const names = new Map(salted);
+  let missing = 1;
+  let isStale = false;
+  const ended = (): void => {
+    missing--;
+    if (missing === 0) (isStale ? again : done)();
+  };
+  for (const [at, row] of names.size === 0 ? [] : rows.entries()) {
+    const key = userKey(row.keyspace, row.key);
+    const set = names.has(toLatin1(key)) ? salts.subSetOf(key) : null;
+    if (set === null) continue;
+    missing++;
+    counters.sums.add(key, set, true, {
+      deadline: handle.deadline,
+      isWanted: () => host.isOpen(handle),
+      answer: ({ value, codec, version }) => {
+        rows[at] = { ...row, value, codec, version };
+        ended();
+      },
+      again: () => {
+        isStale = true;
+        ended();
+      },
+      fail: (error) => host.fail(handle, error),
+    });
+  }
+  ended();
+}
+
+/** Rows as clients see them; null: one of them is not what was written. */
+function pageRows({ rows }: Page, withValues: boolean): Row[] | null {
+  const page: Row[] = [];
+  for (const { key, value } of rows) {
+    const row = relativeKey(key).subarray(1);
+    let stored: StoredValue;
+    try {
+      stored = decodeValue(row, value);
+    } catch (error) {
+      if (!(error instanceof DamagedRowError)) throw error;
+      return null;
+    }
+    const { version, expiresAt } = stored;
+    const content = withValues ? shown(stored) : { value: NO_BYTES, codec: 0 };
+    const named = splitUserKey(row);
+    page.push({
+      keyspace: named.keyspace,
+      key: named.key,
+      value: content.value,
+      codec: content.codec,
+      version,
+      expiresAt,
+    });
+  }
+  return page;
+}

@@ -1,0 +1,96 @@
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import { entries } from '../../../../test/support/entry-arbitraries.ts';
+import {
+  decodeEntry,
+  type Entry,
+  encodeEntry,
+  FINGERPRINT_BYTES,
+  NO_CONDITION,
+  peekEntry,
+  touchedKeys,
+  UnknownEntryError,
+} from './entry.ts';
+
+function plain(entry: Entry): unknown {
+  return JSON.parse(
+    JSON.stringify(entry, (_name, value: unknown) => {
+      if (typeof value === 'bigint') return String(value);
+      return value instanceof Uint8Array ? Buffer.from(value).toString('hex') : value;
+    }).replace(/\{"type":"Buffer","data":(\[[\d,]*\])\}/g, (_all, data: string) =>
+      JSON.stringify(Buffer.from(JSON.parse(data) as number[]).toString('hex')),
+    ),
+  );
+}
+
+describe('the entry codec', () => {
+  it('gives back every entry, and its head without decoding the rest', () => {
+    fc.assert(
+      fc.property(entries, (entry) => {
+        const encoded = encodeEntry(entry);
+        expect(plain(decodeEntry(encoded))).toEqual(plain(entry));
+        expect(peekEntry(encoded)).toEqual({ epoch: entry.epoch, index: entry.index });
+      }),
+      { numRuns: 500 },
+    );
+  });
+
+  it('refuses an unknown format, command, level or flag instead of skipping it', () => {
+    const encoded = encodeEntry({
+      epoch: 1,
+      index: 1,
+      timestamp: 0,
+      ack: 'quorum',
+      requestId: null,
+      command: { kind: 'tick' },
+    });
+    for (const [offset, value] of [
+      [0, 2],
+      [1, 0],
+      [1, 12],
+      [1, 13],
+      [2, 3],
+      [3, 8],
+    ] as const) {
+      const changed = Buffer.from(encoded);
+      changed[offset] = value;
+      expect(() => decodeEntry(changed), `byte ${offset} = ${value}`).toThrow(UnknownEntryError);
+    }
+  });
+
+  it('refuses an entry that is cut short at any byte that its fields need', () => {
+    const encoded = encodeEntry({
+      epoch: 3,
+      index: 9,
+      timestamp: 5,
+      ack: 'all',
+      requestId: { client: 'x'.repeat(16), sequence: 1, lowWater: 1, sessionTime: 1 },
+      command: { kind: 'increment', key: Buffer.from('abc'), delta: 1n, expiresAt: 0 },
+    });
+    for (let length = 0; length < encoded.byteLength; length++) {
+      expect(() => decodeEntry(encoded.subarray(0, length)), `${length} bytes`).toThrow(UnknownEntryError);
+    }
+  });
+
+  it('refuses commands within commands that no version writes, and what is cut short there', () => {
+    const increment = { kind: 'increment', key: Buffer.from('abc'), delta: 1n, expiresAt: 0 } as const;
+    const head = { epoch: 3, index: 9, timestamp: 5, ack: 'all', requestId: null } as const;
+    const batch = { kind: 'batch', items: [increment, increment] } as const;
+    const nested = { ...batch, items: [batch as never] };
+    expect(() => decodeEntry(encodeEntry({ ...head, command: nested }))).toThrow(UnknownEntryError);
+    const fingerprint = Buffer.alloc(FINGERPRINT_BYTES);
+    const once = { kind: 'once', record: Buffer.from('r'), fingerprint, keptUntil: 7, write: batch } as const;
+    const inOnce = { ...once, write: once as never };
+    expect(() => decodeEntry(encodeEntry({ ...head, command: inOnce }))).toThrow(UnknownEntryError);
+    const encoded = encodeEntry({ ...head, command: once });
+    for (let length = 0; length < encoded.byteLength; length++) {
+      expect(() => decodeEntry(encoded.subarray(0, length)), `${length} bytes`).toThrow(UnknownEntryError);
+    }
+  });
+});
+
+it('a batch touches the keys that it writes, and not those that it checks', () => {
+  const written = { kind: 'delete', key: Uint8Array.of(1), condition: NO_CONDITION } as const;
+  const checked = { kind: 'check', key: Uint8Array.of(2), condition: NO_CONDITION } as const;
+  expect(touchedKeys({ kind: 'batch', items: [written, checked] })).toEqual([written.key]);
+});

@@ -1,0 +1,132 @@
+/** The log and its outcomes against what the state machine has made of the log: after every entry they tell exactly what has changed. */
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import { key, MachineBench } from '../../../../test/support/machine-bench.ts';
+import { toLatin1 } from '../../../common/bytes.ts';
+import { changesOf, type Wanted } from '../reads/changes.ts';
+import type { Command, Condition, KeyCommand } from './entry.ts';
+import { rangeOf } from '../reads/key-range.ts';
+import { decodeValue, openRow, storeKey, TABLE_OUTCOMES, TABLE_VALUES } from './layout.ts';
+import { entryOf } from './log.ts';
+import { recordKey } from './idempotency.ts';
+import { effectsOf, Outcomes, outcomeRow } from './outcomes.ts';
+
+const NAMES = ['a', 'b', 'c'];
+const ALL: Wanted = { range: rangeOf('', { allKeyspaces: true }), keysOnly: false };
+const TTL_MAX = 6;
+
+const CONDITIONS = fc.oneof(
+  fc.constant<Condition>({ kind: 'none' }),
+  fc.constantFrom<Condition>({ kind: 'absent' }, { kind: 'exists' }),
+  fc.record({ kind: fc.constant('version' as const), version: fc.integer({ min: 1, max: 20 }) }),
+);
+const ITEMS = fc.record({
+  kind: fc.constantFrom('put', 'put', 'delete', 'increment', 'touch'),
+  name: fc.constantFrom(...NAMES),
+  condition: CONDITIONS,
+  ttl: fc.constantFrom(0, 0, TTL_MAX),
+});
+const STEPS = fc.record({
+  items: fc.uniqueArray(ITEMS, { minLength: 1, maxLength: 3, selector: ({ name }) => name }),
+  /** Idempotency key. */
+  once: fc.constantFrom('', '', 'i'),
+  /** The same request as that many steps ago; 0: one of its own. */
+  repeats: fc.constantFrom(0, 0, 0, 1, 2),
+  /** What is due ends before it. */
+  ends: fc.boolean(),
+});
+type Item = typeof ITEMS extends fc.Arbitrary<infer T> ? T : never;
+type Step = typeof STEPS extends fc.Arbitrary<infer T> ? T : never;
+
+function commandOf({ kind, name, condition, ttl }: Item, index: number): KeyCommand {
+  const expiresAt = ttl === 0 ? 0 : index + ttl;
+  const base = { key: key(name), condition };
+  if (kind === 'put') return { ...base, kind, codec: 2, expiresAt, value: Buffer.from(`v${index}`) };
+  if (kind === 'increment') return { kind, key: base.key, delta: 1n, expiresAt };
+  return kind === 'touch' ? { ...base, kind, expiresAt } : { ...base, kind: 'delete' };
+}
+
+function writeOf({ items, once }: Step, index: number): Command {
+  const commands = items.map((item) => commandOf(item, index));
+  const write = commands.length === 1 ? commands[0]! : ({ kind: 'batch', items: commands } as const);
+  if (once === '') return write;
+  const fingerprint = Buffer.alloc(8, items.length);
+  return {
+    kind: 'once',
+    record: recordKey(Buffer.from(once), '', Buffer.from('{t}')),
+    fingerprint,
+    keptUntil: index + 9,
+    write,
+  };
+}
+
+/** What the store holds of a key. */
+function storedOf(bench: MachineBench, name: string): string {
+  const row = bench.rows.get(toLatin1(storeKey(1, 1, TABLE_VALUES, key(name))));
+  if (row === undefined) return 'nothing';
+  const { kind, value, version, expiresAt } = decodeValue(key(name), row);
+  return `${kind === 'counter' ? Buffer.from(value).readBigInt64LE(0) : toLatin1(value)}@${version} ${expiresAt}`;
+}
+
+/** Decides what was appended, and checks what is told of the last entry against the rows. */
+function decide(bench: MachineBench, told: Map<string, string>): void {
+  bench.advance();
+  bench.store();
+  bench.machine.flush();
+  bench.store();
+  const { lastIndex } = bench.log;
+  const row = bench.machine.outcomes.of(lastIndex);
+  const stored = bench.rows.get(toLatin1(storeKey(1, 1, TABLE_OUTCOMES, outcomeRow(lastIndex))));
+  expect(stored === undefined ? null : openRow(outcomeRow(lastIndex), stored)).toEqual(row);
+  const effects = effectsOf(entryOf(bench.log.at(lastIndex)!), row);
+  for (const change of changesOf(lastIndex, effects, ALL)) {
+    const { version, expiresAt, deleted, touched } = change;
+    const name = toLatin1(change.key);
+    const value = touched ? told.get(name)!.split('@')[0] : toLatin1(change.value);
+    told.set(name, deleted ? 'nothing' : `${value}@${version} ${expiresAt}`);
+  }
+  for (const name of NAMES)
+    expect(told.get(name) ?? 'nothing', `${name} behind ${lastIndex}`).toBe(storedOf(bench, name));
+}
+
+/** Ends what is due, and names a time that nothing has. */
+function end(bench: MachineBench, told: Map<string, string>): void {
+  const clock = bench.log.lastIndex + 1;
+  const times = [...told].map(([name, text]) => ({
+    key: key(name),
+    expiresAt: Number(text.split(' ')[1] ?? 0),
+  }));
+  const due = times.filter(({ expiresAt }) => expiresAt > 0 && expiresAt <= clock);
+  bench.append({ kind: 'expireKeys', due: [...due, { key: key('a'), expiresAt: 1 }] }, null);
+  decide(bench, told);
+}
+
+describe('outcomes', () => {
+  it('tell with the log what each entry has changed, and nothing else', () => {
+    const check = (steps: readonly Step[]): void => {
+      const bench = new MachineBench();
+      const told = new Map<string, string>();
+      const requests: { command: Command; sequence: number }[] = [];
+      for (const step of steps) {
+        if (step.ends) end(bench, told);
+        const index = bench.log.lastIndex + 1;
+        const before = requests[requests.length - step.repeats];
+        const { command, sequence } = before ?? {
+          command: writeOf(step, index),
+          sequence: requests.length + 1,
+        };
+        requests.push({ command, sequence });
+        bench.append(command, { sequence });
+        decide(bench, told);
+      }
+    };
+    fc.assert(fc.property(fc.array(STEPS, { maxLength: 25 }), check), { numRuns: 400 });
+  });
+
+  it('are not known where another build has applied entries since', () => {
+    const outcomes = new Outcomes(7, null);
+    const covered = outcomes.coverage(9);
+    expect(new Outcomes(9, covered).since).toBe(7);
+    expect(new Outcomes(12, covered).since).toBe(12);
+  });
+});
