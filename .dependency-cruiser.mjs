@@ -25,6 +25,12 @@ const DIRECTIONS = {
 
   'src/node/core': {
     state: [],
+    transfers: [],
+    host: ['transfers', 'state'],
+    replication: ['host', 'transfers', 'state'],
+    reads: ['replication', 'host', 'state'],
+    'hot-keys': ['replication', 'host', 'state'],
+    scrub: ['replication', 'host', 'state'],
   },
 
   'src/client': {

@@ -18,7 +18,7 @@ import {
 import type { Log } from '../common/log.ts';
 import { orDamage, removeStore, StoreDamage } from '../common/tables/files.ts';
 import type { Topology } from '../common/topology.ts';
-import type { NodeCoreOptions } from './core/host/options.ts';
+import type { NodeCoreOptions } from './core/index.ts';
 import type { Findings } from './damage/findings.ts';
 import { FATES, isHit, judge, type Verdict } from './damage/verdicts.ts';
 import { type Format, mendFormat, openFormat } from './format.ts';

@@ -23,7 +23,7 @@ import {
   type Welcome,
 } from '../wire/protocol/index.ts';
 import { createHttpServer, createServer, type HttpServer, type WireServer } from '../wire/server/index.ts';
-import { NodeCore } from './core/node-core.ts';
+import { NodeCore } from './core/index.ts';
 import { DamageDesk } from './damage/damage-desk.ts';
 import { Findings } from './damage/findings.ts';
 import { keepOpen, type Opening, type RunningNode } from './damage/reopening.ts';

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import * as limits from '../common/limits.ts';
 import type { Log, LogLevel } from '../common/log.ts';
 import { createRandom } from '../common/random.ts';
-import type { NodeCoreOptions } from './core/host/options.ts';
+import type { NodeCoreOptions } from './core/index.ts';
 import type { Format } from './format.ts';
 import type { NodeSurroundings } from './surroundings.ts';
 

@@ -13,7 +13,7 @@ import { partitionOf } from '../common/hash.ts';
 import { REQUEST_TIMEOUT_MS_MAX, TTL_MS_MAX } from '../common/limits.ts';
 import { createLog, silentLog } from '../common/log.ts';
 import { createRandom, type Random } from '../common/random.ts';
-import type { Leadership } from '../node/core/replication/leader.ts';
+import type { Leader } from '../node/core/index.ts';
 import { type RunningRouter, startRouter } from '../router/index.ts';
 import type { Services } from '../wire/protocol/index.ts';
 import type { LossOptions, TestCluster, TestNode } from './api.ts';
@@ -282,9 +282,7 @@ export class LocalCluster implements TestCluster {
   }
 
   async #unsaltAll(): Promise<void> {
-    const salted = this.#overview
-      .led()
-      .flatMap(({ leadership: { salts, counters } }) => [...salts.report(), ...counters.report()]);
+    const salted = this.#overview.led().flatMap(({ salting }) => salting.report());
     if (salted.length === 0) return;
     const db = this.connect();
     for (const { key, keyspace } of salted) await db.admin.unsalt(key, keyspace === '' ? {} : { keyspace });
@@ -294,7 +292,7 @@ export class LocalCluster implements TestCluster {
   /** A new leader begins anew. */
   #emptyAll(): Promise<void> {
     const left = new Set(this.#overview.leaders.keys());
-    const begun = new Map<Leadership, ReturnType<Eraser['empty']>>();
+    const begun = new Map<Leader, ReturnType<Eraser['empty']>>();
     return this.#until(async () => {
       let missing = 'a partition has no leader';
       const steps = this.#overview.led().map(async (led) => {

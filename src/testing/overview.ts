@@ -1,6 +1,6 @@
 /** What the router has recorded, held against what is really so: who leads, and what the cluster has yet to come to by itself. */
 import { type NodeRecord, type PartitionRecord, quorumSize, type Topology } from '../common/topology.ts';
-import type { Leadership } from '../node/core/replication/leader.ts';
+import type { Leader, Salting } from '../node/core/index.ts';
 import type { Engine } from '../node/shell/engine.ts';
 import { type Network, ROUTER } from './network.ts';
 import type { LocalNode } from './node.ts';
@@ -8,7 +8,8 @@ import type { LocalNode } from './node.ts';
 /** A partition that takes writes. */
 export interface Led {
   readonly engine: Engine;
-  readonly leadership: Leadership;
+  readonly leadership: Leader;
+  readonly salting: Salting;
 }
 
 export class Overview {
@@ -83,8 +84,10 @@ export class Overview {
     const { leader, established, partition, epoch } = record;
     if (leader === null || !established || !this.#canCommit(leader.node, record)) return null;
     const engine = this.#engineOf(leader.node)!;
-    const leadership = engine.core.leadershipOf(partition);
-    const serves = leadership?.epoch === epoch && leadership.serving && leadership.pauseTarget === '';
-    return serves && leadership.hasQuorumContact() ? { engine, leadership } : null;
+    const led = engine.core.leadershipOf(partition);
+    if (led === null) return null;
+    const { leader: leadership, salting } = led;
+    const serves = leadership.epoch === epoch && leadership.serving && leadership.pauseTarget === '';
+    return serves && leadership.hasQuorumContact() ? { engine, leadership, salting } : null;
   }
 }

@@ -5,9 +5,16 @@
 import { randomBytes } from 'node:crypto';
 import { NO_BYTES } from '../common/bytes.ts';
 import { BATCH_OPERATIONS_MAX, CLIENT_ID_BYTES, MESSAGE_BYTES_TARGET } from '../common/limits.ts';
-import { type Command, NO_CONDITION } from '../node/core/state/entry.ts';
-import * as layout from '../node/core/state/layout.ts';
-import { SUB_ROWS } from '../node/core/state/sub-rows.ts';
+import {
+  type Command,
+  expiryRow,
+  NO_CONDITION,
+  SUB_ROWS,
+  storeKey,
+  storeRange,
+  TABLE_EXPIRIES,
+  TABLE_VALUES,
+} from '../node/core/index.ts';
 import { keyAfter, type Page, type PageRange } from '../node/store.ts';
 import type { Led } from './overview.ts';
 
@@ -36,8 +43,7 @@ function isDecided({ leadership: { replica } }: Led, index: number): boolean {
 /** Whether values are left whose time had come at `time`. */
 export async function hasDue(led: Led, time: number): Promise<boolean> {
   const { partition, generation } = led.leadership.replica.machine;
-  const bound = (at: number) =>
-    layout.storeKey(partition, generation, layout.TABLE_EXPIRIES, layout.expiryRow(at, NO_BYTES));
+  const bound = (at: number) => storeKey(partition, generation, TABLE_EXPIRIES, expiryRow(at, NO_BYTES));
   return (await read(led, { from: bound(0), to: bound(time + 1), bytesMax: 1 })).rows.length > 0;
 }
 
@@ -51,9 +57,9 @@ export class Eraser {
     // Writes at `leader` are acknowledged before they are decided.
     let last = log.lastIndex;
     while (!isDecided(led, last)) yield 'earlier writes are not committed';
-    const range = layout.storeRange(partition, machine.generation, layout.TABLE_VALUES);
+    const range = storeRange(partition, machine.generation, TABLE_VALUES);
     // Sub-counters come last, and stay: closed ones keep late orders out.
-    const to = layout.storeKey(partition, machine.generation, layout.TABLE_VALUES, SUB_ROWS);
+    const to = storeKey(partition, machine.generation, TABLE_VALUES, SUB_ROWS);
     for (let from: Uint8Array | null = range.from; from !== null; ) {
       const { rows, more }: Page = await read(led, { ...PAGE, from, to });
       yield 'keys are left';
@@ -68,12 +74,12 @@ export class Eraser {
     this.#append(led, { kind: 'tick' });
   }
 
-  #append({ engine, leadership: { writes, replica } }: Led, command: Command): number {
+  #append({ engine, leadership }: Led, command: Command): number {
     const sequence = ++this.#sequence;
     engine.run(() => {
-      const id = { client: this.#client, sequence, lowWater: sequence, sessionTime: writes.clock };
-      writes.append('quorum', command.kind === 'tick' ? null : id, command);
+      const id = { client: this.#client, sequence, lowWater: sequence, sessionTime: leadership.clock };
+      leadership.append(command, command.kind === 'tick' ? null : id);
     });
-    return replica.log.lastIndex;
+    return leadership.replica.log.lastIndex;
   }
 }

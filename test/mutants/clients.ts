@@ -8,7 +8,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     breaks: ['G1', 6],
     edits: [
       { in: 'WritePath.take', variable: 'early', to: '$ || (isBlind(command) && id.sessionTime > 0)' },
-      { in: 'WritePath.durable', property: 'durability', to: 'waiter.ack' },
+      { in: 'WritePath.succeed', first: "if (durability === 'leader') durability = arguments[0].ack" },
     ],
     simulation: 'splits',
     reason: /invariant 6/,
@@ -16,7 +16,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'a leader acknowledgement does not wait for the fsync',
     breaks: ['G3'],
-    edits: [{ in: 'WritePath.durable', read: 'durableIndex', to: 'Infinity' }],
+    edits: [{ in: 'WritePath.acknowledgeEarly', read: 'durableIndex', to: 'Infinity' }],
     simulation: 'splits',
     reason: /which is not durable there/,
   },
@@ -53,7 +53,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'an idempotency key is forgotten',
     breaks: ['G4', 11],
-    edits: [{ in: 'Machine.perform', call: 'current', to: 'null' }],
+    edits: [{ in: 'applyRequest', call: 'current', to: 'null' }],
     simulation: 'plain',
     reason: /committed is|invariant 11|invariant 6/,
   },
@@ -93,7 +93,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'a batch writes what it can although a condition fails',
     breaks: ['G2'],
-    edits: [{ in: 'Machine.writeAll', read: 'result.kind', to: "$ === 'condition' ? 'applied' : $" }],
+    edits: [{ in: 'applyBatch', read: 'result.kind', to: "$ === 'condition' ? 'applied' : $" }],
     test: 'decides and stores what a simple model says',
   },
   {

@@ -32,7 +32,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
       {
         in: 'SnapshotReceiver.look',
         call: 'DedupTable.decode',
-        to: '{ ...$, sessions: new DedupTable(this.#replica.dedupLimits) }',
+        to: '{ ...$, dedup: new DedupTable(dedupLimits(this.#host.options)) }',
       },
     ],
     simulation: 'repairs',
@@ -42,7 +42,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     name: 'the deduplication table is lost at a restart',
     breaks: ['G4', 11],
     edits: [
-      { in: 'ReplicaSet.restore', call: 'readState', to: '{ ...$, sessions: this.#blank().sessions }' },
+      { in: 'ReplicaSet.restore', call: 'readState', to: '{ ...$, dedup: blankState(this.#limits).dedup }' },
     ],
     simulation: 'crashes',
     reason: /at \d+ has|invariant 6|invariant 11/,

@@ -4,8 +4,9 @@
  */
 import { partitionOf } from '../../src/common/hash.ts';
 import { quorumSize } from '../../src/common/topology.ts';
+import type { Leadership } from '../../src/node/core/leadership.ts';
+import type { Leader } from '../../src/node/core/replication/leader.ts';
 import { splitUserKey } from '../../src/node/core/state/layout.ts';
-import type { Leadership } from '../../src/node/core/replication/leader.ts';
 import type { GhostPartition } from './ghost.ts';
 import type { Invariants } from './invariants.ts';
 import type { SimNode } from './sim-node.ts';
@@ -32,12 +33,12 @@ export function watchCopies(around: CopySurroundings): void {
   });
 }
 
-function check(around: CopySurroundings, node: string, leadership: Leadership): void {
+function check(around: CopySurroundings, node: string, { leader, salting }: Leadership): void {
   const { ghosts } = around;
   const world: World = around.world;
-  const { partition } = leadership.replica;
-  for (const [name, value] of leadership.copies.all()) {
-    if (!mayBeConfirmed(around, leadership)) return;
+  const { partition } = leader.replica;
+  for (const [name, value] of salting.held.all()) {
+    if (!mayBeConfirmed(around, leader)) return;
     const { key } = splitUserKey(Buffer.from(name, 'latin1'));
     const states = ghosts[partitionOf(key, ghosts.length)]!.history(name);
     const last = states.at(-1);
@@ -53,7 +54,7 @@ function check(around: CopySurroundings, node: string, leadership: Leadership): 
 }
 
 /** Whether a quorum may still answer that it has promised no later epoch. */
-function mayBeConfirmed({ invariants }: CopySurroundings, { replica, epoch, voters }: Leadership): boolean {
+function mayBeConfirmed({ invariants }: CopySurroundings, { replica, epoch, voters }: Leader): boolean {
   const loyal = voters.filter(({ id, node }) => {
     const meta = invariants.durableLog(node, replica.partition)?.meta;
     return meta?.replica === id && meta.promiseEpoch <= epoch;

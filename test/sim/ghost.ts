@@ -7,19 +7,21 @@
  */
 import { toLatin1 } from '../../src/common/bytes.ts';
 import { SUB_KEPT_MS } from '../../src/common/limits.ts';
+import type { DedupTable } from '../../src/node/core/state/dedup-table.ts';
 import {
   type Command,
-  type DueKey,
   decodeEntry,
   type Entry,
+  isSaltCommand,
   type KeyCommand,
   keyCommands,
+  type SaltCommand,
 } from '../../src/node/core/state/entry.ts';
 import { encodeRecord } from '../../src/node/core/state/idempotency.ts';
+import type { DueKey } from '../../src/node/core/state/layout.ts';
 import type { ItemResult, WriteResult } from '../../src/node/core/state/result.ts';
 import { isSubSet, type SubSet } from '../../src/node/core/state/salt-sets.ts';
-import type { DedupTable } from '../../src/node/core/state/dedup-table.ts';
-import { closedSubRow, isSaltCommand, openSubRow, type SaltCommand } from '../../src/node/core/state/sub-rows.ts';
+import { closedSubRow, openSubRow } from '../../src/node/core/state/sub-rows.ts';
 import type { World } from './world.ts';
 
 /** One state of a key: from `index` on (until the next one) it has this content. */

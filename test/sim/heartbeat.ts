@@ -13,7 +13,7 @@ export function heartbeatOf(
     bytes: 0,
     copied: replica.copiedBytes,
     // In all, not per second: at these speeds it makes leaders move now and then.
-    load: replica.leadership?.requests ?? 0,
+    load: replica.leading?.requests ?? 0,
   }));
   return { ...told, diskBytes: 0, diskFull: core.diskFull || core.room.full, figures };
 }

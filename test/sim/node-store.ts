@@ -4,9 +4,9 @@
  * INVARIANT: a replica that had rows where a start has cut something out comes back damaged, at every start until that is durable.
  */
 import type { DiskError } from '../../src/common/disk/disk.ts';
-import type { StoreEffect } from '../../src/node/core/host/effects.ts';
-import { storeRange } from '../../src/node/core/state/layout.ts';
 import type { NodeCore } from '../../src/node/core/node-core.ts';
+import { storeRange } from '../../src/node/core/state/layout.ts';
+import type { StoreEffect } from '../../src/node/core/state/store-queue.ts';
 import type { RecoveredReplica } from '../../src/node/wal/types.ts';
 import { overlap } from './bad-blocks.ts';
 import type { RowChecks } from './row-checks.ts';

@@ -143,7 +143,8 @@ export class SpreadChecks {
     const set = this.ghosts[home]!.subSetOf(toLatin1(user));
     for (const partition of set?.partitions ?? []) {
       const { counter } = set!;
-      sum += contentOf(partition, openSubRow(counter, user)) + contentOf(partition, closedSubRow(counter, user));
+      sum +=
+        contentOf(partition, openSubRow(counter, user)) + contentOf(partition, closedSubRow(counter, user));
     }
     return sum;
   }

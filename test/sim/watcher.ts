@@ -3,7 +3,7 @@
  * index that it has written down before. What it is told is for range-checks.ts to judge.
  */
 import type { Random } from '../../src/common/random.ts';
-import type { Leadership } from '../../src/node/core/replication/leader.ts';
+import type { Leader } from '../../src/node/core/replication/leader.ts';
 import type { WatchOperation } from '../../src/wire/protocol/messages.ts';
 import type { RangeClient } from './range-client.ts';
 import { nextRange, pick, type ReaderSurroundings } from './scanner.ts';
@@ -21,7 +21,7 @@ export class Watcher {
   private readonly random: Random;
   private readonly saved: number[] = [];
   /** Who led when the last answer came. */
-  private leader: Leadership | null = null;
+  private leader: Leader | null = null;
   /** It ends when it is told this entry. */
   private last = Number.POSITIVE_INFINITY;
 
@@ -85,12 +85,12 @@ export class Watcher {
   }
 
   /** Who leads the partition, as far as nodes know. */
-  private findLeader(): Leadership | null {
-    const leaders = this.around.nodes.flatMap(({ core }) => core?.leadershipOf(this.partition) ?? []);
+  private findLeader(): Leader | null {
+    const leaders = this.around.nodes.flatMap(({ core }) => core?.leadershipOf(this.partition)?.leader ?? []);
     return leaders.find(({ serving }) => serving) ?? null;
   }
 
-  private met(leader: Leadership | null): void {
+  private met(leader: Leader | null): void {
     const { world } = this.around;
     if (leader === null || leader === this.leader) return;
     if (this.leader !== null) world.count('watch went on at another leader');

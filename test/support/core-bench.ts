@@ -5,9 +5,11 @@
 import { PROTOCOL_MAX } from '../../src/common/limits.ts';
 import { makeReplicaId } from '../../src/common/replica-id.ts';
 import type { NodeRecord, PartitionRecord, Replica as ReplicaName } from '../../src/common/topology.ts';
-import type { CoreEvent, Effects, StoreEffect } from '../../src/node/core/host/effects.ts';
+import type { CoreEvent, Effects } from '../../src/node/core/host/effects.ts';
 import { NodeCore } from '../../src/node/core/node-core.ts';
+import type { ReplicaDriver } from '../../src/node/core/replica-driver.ts';
 import type { Replica } from '../../src/node/core/replication/replica.ts';
+import type { StoreEffect } from '../../src/node/core/state/store-queue.ts';
 import type { StoreRow, StoreView } from '../../src/node/store.ts';
 import type { ReplicaMeta, WalEntry } from '../../src/node/wal/types.ts';
 import type { Reply, Request, SealReply } from '../../src/wire/protocol/messages.ts';
@@ -165,6 +167,10 @@ export class BenchNode {
 
   get replica(): Replica {
     return this.core.replicas.byPartition.get(0)!;
+  }
+
+  get driver(): ReplicaDriver {
+    return this.core.replicas.drivers.get(0)!;
   }
 
   /** Names of the events so far. */

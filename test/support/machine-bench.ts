@@ -2,7 +2,8 @@
  * A state machine over a map, for tests: entries are appended one by one, and what the machine asks of its store is carried
  * out when the test says so.
  */
-import type { StoreEffect } from '../../src/node/core/host/effects.ts';
+
+import { DedupTable } from '../../src/node/core/state/dedup-table.ts';
 import {
   type Command,
   type Condition,
@@ -14,11 +15,10 @@ import {
 import { EpochStarts } from '../../src/node/core/state/epoch-starts.ts';
 import { userKey } from '../../src/node/core/state/layout.ts';
 import { ReplicaLog } from '../../src/node/core/state/log.ts';
-import { Machine } from '../../src/node/core/state/machine.ts';
-import { Outcomes } from '../../src/node/core/state/outcomes.ts';
+import { Machine, Outcomes } from '../../src/node/core/state/machine.ts';
 import type { WriteResult } from '../../src/node/core/state/result.ts';
 import { SaltSets } from '../../src/node/core/state/salt-sets.ts';
-import { DedupTable } from '../../src/node/core/state/dedup-table.ts';
+import type { StoreEffect } from '../../src/node/core/state/store-queue.ts';
 
 /** A machine over a map, whose store effects are carried out when the test says so. */
 export class MachineBench {
@@ -40,7 +40,7 @@ export class MachineBench {
     const limits = { windowMs: 10_000, sequencesMax: 100, sessionsMax: 10 };
     const state = {
       mark: { index: 0, epoch: 0, logTime: 0 },
-      sessions: new DedupTable(limits),
+      dedup: new DedupTable(limits),
       epochs: new EpochStarts(),
       salts: new SaltSets(),
       outcomes: new Outcomes(0, null),
@@ -56,9 +56,6 @@ export class MachineBench {
       },
       resume: () => this.advance(),
       damaged: (reason) => this.damage.push(reason),
-      failed: (error) => {
-        throw error;
-      },
     });
   }
 

@@ -84,7 +84,7 @@ export class Bench {
   }
 
   private leadership() {
-    return this.leader.core?.replicas.byPartition.get(0)?.leadership;
+    return this.leader.core?.leadershipOf(0)?.leader;
   }
 
   /** The index of what a node has decided. */

@@ -1,5 +1,6 @@
 /** Figures of a node core, for metrics and the status of its node. Read when somebody asks; bytes count from the start of the process. */
-import type { NodeCore } from './node-core.ts';
+
+import type { Leadership } from './leadership.ts';
 
 export interface CoreFigures {
   readonly replicas: number;
@@ -35,36 +36,15 @@ export interface CoreFigures {
   readonly receivedLogBytes: number;
 }
 
-/** Returns the figures of a core that has so many requests open. */
-export function figuresOf(core: NodeCore, openRequests: number): CoreFigures {
-  let expiryLatenessMs = 0;
-  let slowedPartitions = 0;
-  const salts = { saltedKeys: 0, keyCopies: 0, writesWaiting: 0 };
-  for (const { leadership } of core.replicas.byPartition.values()) {
-    if (leadership === null) continue;
-    expiryLatenessMs = Math.max(expiryLatenessMs, leadership.expiry.latenessMs);
-    if (leadership.pace.isSlowed) slowedPartitions++;
-    salts.saltedKeys += leadership.salts.size + leadership.counters.size;
-    salts.keyCopies += leadership.copies.count;
-    salts.writesWaiting += leadership.salts.waitingCount + leadership.counters.waitingCount;
-  }
+/** Returns the figures that are of what a node leads. */
+export function leaderFigures(leaderships: readonly Leadership[]) {
+  const sum = (of: (each: Leadership) => number) => leaderships.reduce((total, each) => total + of(each), 0);
   return {
-    replicas: core.replicas.byPartition.size,
-    leaders: core.leaderCount(),
-    openRequests,
-    durableLsn: core.durableLsn,
-    diskFull: core.diskFull,
-    roomForCopies: !core.room.full,
-    sharedReads: core.hot.sharedReads,
-    ...core.hot.shares(),
-    ...salts,
-    moveLimit: core.transfers.moveLimit,
-    slowedPartitions,
-    expiryLatenessMs,
-    scrubbedBytes: core.scrubs.bytesRead,
-    sentBytes: core.transfers.sentBytes,
-    receivedBytes: core.transfers.receivedBytes,
-    sentLogBytes: core.transfers.sentLogBytes,
-    receivedLogBytes: core.transfers.receivedLogBytes,
+    leaders: leaderships.length,
+    saltedKeys: sum(({ salting }) => salting.size),
+    keyCopies: sum(({ salting }) => salting.held.count),
+    writesWaiting: sum(({ salting }) => salting.keyCopies.waitingCount + salting.counters.waitingCount),
+    slowedPartitions: sum(({ writes }) => (writes.throttle === null ? 0 : 1)),
+    expiryLatenessMs: Math.max(0, ...leaderships.map(({ expiry }) => expiry.latenessMs)),
   };
 }

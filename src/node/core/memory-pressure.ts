@@ -1,6 +1,7 @@
 /** What the replicas of a node hold in memory that is not applied yet or has to be remembered, and which bounds that has reached. */
+
 import { SESSION_BYTES_MAX } from '../../common/limits.ts';
-import type { Replica } from './replication/replica.ts';
+import type { Replica } from './replication/index.ts';
 
 /** Entries of led partitions that are not applied yet, bytes: what a quorum of slow followers can make a node hold. */
 const LED_UNAPPLIED_BYTES_MAX = 32 * 1024 * 1024;
@@ -12,7 +13,7 @@ const LED_UNAPPLIED_BYTES_MAX = 32 * 1024 * 1024;
 const COMMITTED_UNAPPLIED_BYTES_MAX = 96 * 1024 * 1024;
 
 /** Bounds that are reached. */
-export interface Weights {
+export interface MemoryPressure {
   /** By what is led here. */
   readonly overloaded: boolean;
   /** By the deduplication tables. */
@@ -22,15 +23,15 @@ export interface Weights {
 }
 
 /** Weighs the replicas of a node. */
-export function weigh(replicas: Iterable<Replica>): Weights {
+export function weigh(replicas: Iterable<Replica>): MemoryPressure {
   let led = 0;
   let committed = 0;
   let remembered = 0;
-  for (const { log, machine, leadership, usable } of replicas) {
+  for (const { log, machine, leading, usable } of replicas) {
     remembered += machine.dedup.weight;
     if (!usable || machine.appliedIndex >= log.lastIndex) continue;
     committed += log.weightBetween(machine.appliedIndex, log.commitIndex);
-    if (leadership !== null) led += log.weightBetween(machine.appliedIndex, log.lastIndex);
+    if (leading !== null) led += log.weightBetween(machine.appliedIndex, log.lastIndex);
   }
   return {
     overloaded: led > LED_UNAPPLIED_BYTES_MAX,

@@ -1,8 +1,9 @@
 /**
  * A node without its I/O: all its replicas, its view of the topology, its open requests, its bounds. Events in, effects
- * out (api.ts, effects.ts). The shell around it (src/node/shell) and the simulator carry the effects out.
+ * out (host/effects.ts). The shell around it (src/node/shell) and the simulator carry the effects out.
  * INVARIANT: whatever leaves was decided here or below; the shell takes no decisions.
  */
+
 import { toLatin1 } from '../../common/bytes.ts';
 import { assert, RingkeepError } from '../../common/errors.ts';
 import { OVERLOADED_RETRY_AFTER_MS, STORE_READS_MAX } from '../../common/limits.ts';
@@ -20,37 +21,35 @@ import {
   toFailure,
 } from '../../wire/protocol/index.ts';
 import type { WalAppend } from '../wal/types.ts';
-import type { NodeCoreEvents, NodeCoreOptions, RestoreInput } from './host/options.ts';
-import { Checkpoints } from './replication/checkpoints.ts';
-import { TransferBudget } from './transfers/budget.ts';
-import { DiskRoom } from './transfers/disk-room.ts';
-import { type CoreFigures, figuresOf } from './figures.ts';
-import { type CoreEvent, type Effects, noEffects, type StoreEffect, type WalReadEffect } from './host/effects.ts';
-import type { Host, PeerBody, RequestHandle } from './host/host.ts';
-import { HotKeyFinder } from './hot-keys/finder.ts';
-import { userKey } from './state/layout.ts';
-import type { Leadership } from './replication/leader.ts';
-import { OpenRequests } from './open-requests.ts';
-import { PeerProtocols } from './host/peer-protocols.ts';
-import { ReadViews } from './reads/read-views.ts';
-import { nodeOfAnswer } from './hot-keys/relay.ts';
-import { ReplicaSet } from './replica-set.ts';
-import { saysTheSame } from './report.ts';
-import { checkClient, checkRequest, execute, handleOf, notLeader, partitionFor } from './admission.ts';
-import { SaltPolicy } from './hot-keys/salt-policy.ts';
-import { scanView } from './reads/scans.ts';
-import { ScrubScheduler } from './scrub/scheduler.ts';
-import { type StoreRead, StoreReads } from './state/store-queue.ts';
-import { joined, TopologyCache } from './topology-cache.ts';
-import { WalHolds } from './transfers/wal-holds.ts';
-import { WatchLoad } from './reads/watch-load.ts';
+import { checkClient, checkRequest, handleOf, OpenRequests, partitionFor } from './admission.ts';
+import { type CoreFigures, leaderFigures } from './figures.ts';
+import {
+  type CoreEvent,
+  type Effects,
+  type Host,
+  type NodeCoreOptions,
+  type PeerBody,
+  PeerProtocols,
+  type RequestHandle,
+  type RestoreInput,
+  type WalReadEffect,
+} from './host/index.ts';
+import { HotKeyFinder, nodeOfAnswer, SaltPolicy } from './hot-keys/index.ts';
+import type { Leadership, Shared } from './leadership.ts';
 import { weigh } from './memory-pressure.ts';
+import { ReadViews, scanView, WatchLoad } from './reads/index.ts';
+import { ReplicaSet } from './replica-set.ts';
+import { Checkpoints } from './replication/index.ts';
+import { ScrubScheduler } from './scrub/index.ts';
+import { type StoreEffect, type StoreRead, StoreReads, userKey } from './state/index.ts';
+import { joined, TopologyCache } from './topology-cache.ts';
+import { DiskRoom, TransferBudget, WalHolds } from './transfers/index.ts';
 
 /** Generations of one process run: boot * this + a counter, as a u32: 262,144 boots. Every snapshot attempt takes one. */
 export const GENERATIONS_PER_BOOT = 16_384;
-const REPORT_MS = 1_000;
-/** All that a node decides; see `NodeCoreEvents` for its events. */
-export class NodeCore implements NodeCoreEvents, Host {
+
+/** All that a node decides. Every event may add effects; `advance` precedes each with the current times. */
+export class NodeCore implements Host {
   readonly options: NodeCoreOptions;
   readonly replicas: ReplicaSet;
   readonly scrubs: ScrubScheduler;
@@ -66,13 +65,12 @@ export class NodeCore implements NodeCoreEvents, Host {
   #effects: Effects = noEffects();
   #lastLsn = 0;
   #nextGenerationOffset = 1;
-  readonly copies: TransferBudget;
+  readonly transfers: TransferBudget;
   readonly hot: HotKeyFinder;
   readonly protocols: PeerProtocols;
-  readonly keyCopies = { bytes: 0 };
-  readonly watches = new WatchLoad();
   readonly views: ReadViews = new ReadViews(this);
-  readonly #salting: SaltPolicy;
+  readonly #shared: Shared;
+  readonly #saltPolicy: SaltPolicy;
   readonly room: DiskRoom;
   readonly holds: WalHolds;
   #draining = false;
@@ -84,7 +82,6 @@ export class NodeCore implements NodeCoreEvents, Host {
   readonly #requests: OpenRequests;
   readonly #reads = new StoreReads(STORE_READS_MAX, (read) => this.store(read));
   readonly #cache = new TopologyCache();
-  readonly #reported = new Map<number, { report: ReplicaReport; at: number }>();
   readonly #checkpoints: Checkpoints;
 
   constructor(options: NodeCoreOptions) {
@@ -92,18 +89,31 @@ export class NodeCore implements NodeCoreEvents, Host {
     this.options = options;
     this.protocols = new PeerProtocols(options.nodeId);
     this.#requests = new OpenRequests(options.requestsMax, options.requestBytesMax);
-    this.replicas = new ReplicaSet(this, options.boot * GENERATIONS_PER_BOOT);
-    this.scrubs = new ScrubScheduler(options, this.replicas.byPartition);
-    this.#checkpoints = new Checkpoints(this);
-    this.copies = new TransferBudget(options.snapshotBytesPerSecond, options.snapshotChunkBytes);
+    this.scrubs = new ScrubScheduler(
+      options,
+      () => new Map(this.leaderships().map(({ leader, scrubs }) => [leader.replica.partition, scrubs])),
+    );
+    const { scrubs, views } = this;
+    this.#shared = { scrubs, views, watches: new WatchLoad(), sharedReads: 0, keyCopyBytes: 0 };
+    this.replicas = new ReplicaSet(this, this.#shared, options.boot * GENERATIONS_PER_BOOT);
+    this.#checkpoints = new Checkpoints(this, this.replicas.byPartition);
+    this.transfers = new TransferBudget(options.snapshotBytesPerSecond, options.snapshotChunkBytes);
     this.hot = new HotKeyFinder(options.boot);
-    this.#salting = new SaltPolicy(this);
+    this.#saltPolicy = new SaltPolicy({
+      options,
+      hot: this.hot,
+      partitionCount: () => this.partitionCount,
+      recordOf: (partition) => this.recordOf(partition),
+      homeOf: (partition) => this.leadershipOf(partition)?.salting.keyCopies,
+      homes: () => this.leaderships().map(({ salting }) => salting.keyCopies),
+    });
     this.room = new DiskRoom(options.copyReserveBytes);
     this.holds = new WalHolds(options.walHeldBytes);
   }
 
   // ---------------------------------------------------------------- events
 
+  /** Sets monotonic and wall time in ms. Wall time feeds log timestamps only. */
   advance(now: number, wall: number): void {
     this.now = Math.max(this.now, now);
     this.wall = Math.floor(wall);
@@ -120,12 +130,12 @@ export class NodeCore implements NodeCoreEvents, Host {
 
   /** The clock's tick, so many ms later than it was to come. */
   tick(lateMs = 0): void {
-    this.copies.refill(this.now, this.#cache.moves.bytesPerSecond, lateMs);
+    this.transfers.refill(this.now, this.#cache.moves.bytesPerSecond, lateMs);
     this.hot.tick(this.now);
-    this.#salting.tick(this.now);
+    this.#saltPolicy.tick(this.now);
     this.scrubs.tick(this.now);
     this.views.tick();
-    for (const replica of this.replicas.byPartition.values()) replica.tick();
+    for (const driver of this.replicas.drivers.values()) driver.tick();
     const weights = weigh(this.replicas.byPartition.values());
     this.overloaded = weights.overloaded;
     this.dedupFull = weights.dedupFull;
@@ -133,10 +143,12 @@ export class NodeCore implements NodeCoreEvents, Host {
     this.#checkpoints.tick();
   }
 
+  /** A peer link to `node` came up anew: messages sent before may be lost. */
   peerConnected(node: string): void {
-    for (const replica of this.replicas.byPartition.values()) replica.leadership?.reconnected(node);
+    for (const { leader } of this.leaderships()) leader.reconnected(node);
   }
 
+  /** `node`, whose messages come from now on, speaks this protocol version with us. */
   peerSpeaks(node: string, protocol: number): void {
     this.protocols.note(node, protocol);
   }
@@ -144,10 +156,12 @@ export class NodeCore implements NodeCoreEvents, Host {
   peerMessages(node: string, messages: readonly PeerMessage[]): void {
     if (!this.#admitted) return;
     for (const message of messages) {
-      const replica = this.replicas.byPartition.get(message.partition);
+      const driver = this.replicas.drivers.get(message.partition);
       const elsewhere =
-        replica?.meta.replica === message.to ? null : nodeOfAnswer(message, this.recordOf(message.partition));
-      if (elsewhere === null) replica?.onMessage(node, message);
+        driver?.replica.meta.replica === message.to
+          ? null
+          : nodeOfAnswer(message, this.recordOf(message.partition));
+      if (elsewhere === null) driver?.onMessage(node, message);
       else this.relay(elsewhere, { ...message, relayed: true });
     }
   }
@@ -156,6 +170,10 @@ export class NodeCore implements NodeCoreEvents, Host {
     this.#effects.peers.push({ node, message });
   }
 
+  /**
+   * A full topology or changed records, pushed by a router. Once one names this very run of the node, it is admitted: until
+   * then it answers no Seal and no other node, since its directory may be an old copy that has forgotten what it swore.
+   */
   topologyPushed(topology: Topology): void {
     const known = this.#cache.snapshot();
     assert(
@@ -163,12 +181,15 @@ export class NodeCore implements NodeCoreEvents, Host {
       'the shell refuses the topology of another cluster',
     );
     const news = this.#cache.merge(topology);
-    if (news.length > 0 || topology.nodes.length > 0 || topology.acks || topology.moves)
-      this.#noteChange({ ...topology, full: false, records: news });
+    if (news.length > 0 || topology.nodes.length > 0 || topology.acks || topology.moves) {
+      const change = { ...topology, full: false, records: news };
+      this.#effects.topologyChanged = joined(this.#effects.topologyChanged, change);
+    }
     if (this.#admitted) for (const record of news) this.replicas.onRecord(record);
     else if (this.isAdmittedBy(topology)) this.#admit();
   }
 
+  /** Whether a topology names this very run of the node. */
   isAdmittedBy(topology: Topology): boolean {
     const { nodeId, incarnation, run } = this.options;
     return topology.nodes.some(
@@ -182,18 +203,15 @@ export class NodeCore implements NodeCoreEvents, Host {
     for (const record of this.#cache.allRecords()) this.replicas.onRecord(record);
   }
 
-  #noteChange(change: Topology): void {
-    this.#effects.topologyChanged = joined(this.#effects.topologyChanged, change);
-  }
-
   seal(seal: Seal): void {
-    if (this.#admitted) this.replicas.byPartition.get(seal.partition)?.onSeal(seal);
+    if (this.#admitted) this.replicas.drivers.get(seal.partition)?.follower.onSeal(seal);
   }
 
   prepare(prepare: Prepare): void {
-    this.replicas.byPartition.get(prepare.partition)?.leadership?.prepare(prepare);
+    this.leadershipOf(prepare.partition)?.leader.prepare(prepare);
   }
 
+  /** A validated stream's request; the reply comes with the same connection and request id. */
   request(connection: number, request: Request, clientId: Uint8Array): void {
     const { valueBytesMax } = this.options;
     const handle = handleOf(connection, request, this.now, valueBytesMax);
@@ -218,7 +236,7 @@ export class NodeCore implements NodeCoreEvents, Host {
 
   #route(handle: RequestHandle, request: Request, client: string): void {
     const topology = this.#cache;
-    if (!topology.known) {
+    if (topology.partitionCount === 0) {
       const details = { retryAfterMs: 100 };
       return this.fail(
         handle,
@@ -231,20 +249,23 @@ export class NodeCore implements NodeCoreEvents, Host {
       const message = `partition ${partition} has nothing of that`;
       return this.fail(handle, new RingkeepError('INVALID_ARGUMENT', message));
     }
-    const replica = this.replicas.byPartition.get(partition);
+    const driver = this.replicas.drivers.get(partition);
     const { get } = request;
-    if (replica?.usable === true && get && get.level !== 'READ_LINEARIZABLE' && partition === home) {
+    if (driver?.replica.usable === true && get && get.level !== 'READ_LINEARIZABLE' && partition === home) {
       this.hot.note(partition, request);
-      const key = userKey(request.keyspace, request.key);
-      if (get.level === 'READ_QUORUM') return replica.quorumReads.read(handle, key);
-      return replica.localReads.read(handle, key, get);
+      return driver.read(handle, userKey(request.keyspace, request.key), get);
     }
-    if (replica === undefined || replica.leadership === null) {
-      return this.fail(handle, notLeader(partition, topology.record(partition), this.#draining));
-    }
+    if (!driver?.leadership) return this.fail(handle, this.#notLeader(partition));
     this.hot.note(partition, request);
-    if (partition === home || !get) execute(replica.leadership, handle, request, client);
-    else replica.leadership.copies.read(handle, request, home);
+    driver.dispatch(handle, request, client, home);
+  }
+
+  /** Says that this node does not lead, and who does as far as it knows. */
+  #notLeader(partition: number): RingkeepError {
+    const record = this.recordOf(partition);
+    const message = `this node ${this.#draining ? 'is stopping and ' : ''}does not lead partition ${partition}`;
+    const details = { partition, retryAfterMs: 20, epoch: record?.epoch, leader: record?.leader?.node };
+    return new RingkeepError('NOT_LEADER', message, 'not_applied', details);
   }
 
   cancel(connection: number, id: number): void {
@@ -257,13 +278,14 @@ export class NodeCore implements NodeCoreEvents, Host {
     this.#requests.closeConnection(connection);
   }
 
+  /** The WAL has fsynced everything up to `lsn`. */
   durable(lsn: number): void {
     this.durableLsn = lsn;
-    this.#effects.reports.push(...this.replicas.onDurable());
+    if (this.replicas.dropping.length > 0) this.#effects.reports.push(...this.replicas.onDurable());
     for (const partition of this.#awaiting) {
-      const replica = this.replicas.byPartition.get(partition);
-      replica?.onDurable();
-      if (replica === undefined || !replica.awaitsDurable) this.#awaiting.delete(partition);
+      const driver = this.replicas.drivers.get(partition);
+      driver?.onDurable();
+      if (!driver?.replica.awaitsDurable) this.#awaiting.delete(partition);
     }
   }
 
@@ -273,11 +295,16 @@ export class NodeCore implements NodeCoreEvents, Host {
     this.diskFull = full;
   }
 
+  /**
+   * The WAL's size, and the bytes that were written to it since the start, told now and then: drives checkpoints. `firstIndex` tells the first entry that
+   * it has of a partition, at any time.
+   */
   walSize(bytes: number, written: number, firstIndex: (partition: number) => number): void {
     this.holds.wrote(written);
     this.#checkpoints.walSize(bytes, firstIndex);
   }
 
+  /** Free bytes of the disk, told now and then: whether copies of replicas are taken. */
   diskSpace(freeBytes: number): void {
     const { full } = this.room;
     this.room.look(freeBytes);
@@ -285,6 +312,7 @@ export class NodeCore implements NodeCoreEvents, Host {
     this.event({ level: full ? 'info' : 'warn', event: full ? 'room_for_copies' : 'no_room_for_copies' });
   }
 
+  /** Graceful stop: refusals say so; what is led here is served until the controller has handed it over. */
   drain(): void {
     this.#draining = true;
   }
@@ -298,26 +326,17 @@ export class NodeCore implements NodeCoreEvents, Host {
       assert(round < 1_000, 'flushing ends');
       const partitions = [...this.#dirty];
       this.#dirty.clear();
-      for (const partition of partitions) this.#flushReplica(partition);
+      for (const partition of partitions) {
+        const driver = this.replicas.drivers.get(partition);
+        driver?.flush();
+        const report = driver?.takeReport(this.now);
+        if (report) this.#effects.reports.push(report);
+      }
       this.#deliverOwn();
     }
     const effects = this.#effects;
     this.#effects = noEffects();
     return effects;
-  }
-
-  #flushReplica(partition: number): void {
-    const replica = this.replicas.byPartition.get(partition);
-    if (replica === undefined) {
-      this.#reported.delete(partition);
-      return;
-    }
-    replica.flush();
-    const last = this.#reported.get(partition);
-    if (last !== undefined && this.now - last.at < REPORT_MS && saysTheSame(last.report, replica)) return;
-    const report = replica.report();
-    this.#reported.set(partition, { report, at: this.now });
-    this.#effects.reports.push(report);
   }
 
   defaultAck(keyspace: string): AckLevel {
@@ -328,37 +347,65 @@ export class NodeCore implements NodeCoreEvents, Host {
     return this.#cache.snapshot();
   }
 
+  /** Reports for a new controller connection: of all replicas, and of those that this run has dropped. */
   openingReports(): ReplicaReport[] {
     return this.replicas.reports();
   }
 
+  /** Reports of all replicas. */
   reportAll(): ReplicaReport[] {
     return this.replicas.held();
   }
 
+  /** What this node leads. */
+  leaderships(): Leadership[] {
+    return [...this.replicas.drivers.values()].flatMap(({ leadership }) => leadership ?? []);
+  }
+
+  leadershipOf(partition: number): Leadership | null {
+    return this.replicas.drivers.get(partition)?.leadership ?? null;
+  }
+
+  /** Partitions that this node leads at present. */
   leaderCount(): number {
-    return [...this.leaderships()].length;
+    return this.leaderships().length;
   }
 
   /** What metrics tell of this core. */
   figures(): CoreFigures {
-    return figuresOf(this, this.#requests.size);
+    const { moveLimit, sentBytes, receivedBytes, sentLogBytes, receivedLogBytes } = this.transfers;
+    return {
+      replicas: this.replicas.byPartition.size,
+      openRequests: this.#requests.size,
+      durableLsn: this.durableLsn,
+      diskFull: this.diskFull,
+      roomForCopies: !this.room.full,
+      sharedReads: this.#shared.sharedReads,
+      scrubbedBytes: this.scrubs.bytesRead,
+      ...this.hot.shares(),
+      ...leaderFigures(this.leaderships()),
+      moveLimit,
+      sentBytes,
+      receivedBytes,
+      sentLogBytes,
+      receivedLogBytes,
+    };
   }
 
   /** Leaderships that another voter could take over. */
   handOverCount(): number {
-    return [...this.leaderships()].filter(({ progress }) => progress.size > 0).length;
+    return this.leaderships().filter(({ leader }) => leader.progress.size > 0).length;
   }
 
   /** Stops taking writes where this node still leads; before the end of the process. */
   pauseLeaderships(): void {
-    for (const leadership of this.leaderships()) leadership.pause();
+    for (const { leader } of this.leaderships()) leader.pause();
   }
 
   /** Whether nobody waits for an answer and everything that is led here is committed. */
   get settled(): boolean {
-    const isOpen = [...this.leaderships()].some(({ replica: { log } }) => log.commitIndex < log.lastIndex);
-    return !isOpen && this.#requests.size === 0;
+    const logs = this.leaderships().map(({ leader }) => leader.replica.log);
+    return logs.every((log) => log.commitIndex >= log.lastIndex) && this.#requests.size === 0;
   }
 
   /** lsn of the last record that was given out: the WAL must count the same way. */
@@ -449,16 +496,6 @@ export class NodeCore implements NodeCoreEvents, Host {
     return this.#cache.partitionCount;
   }
 
-  /** What this node leads. */
-  *leaderships(): Iterable<Leadership> {
-    for (const { leadership } of this.replicas.byPartition.values())
-      if (leadership !== null) yield leadership;
-  }
-
-  leadershipOf(partition: number): Leadership | null {
-    return this.replicas.byPartition.get(partition)?.leadership ?? null;
-  }
-
   /** A partition's record as this node has heard it. */
   recordOf(partition: number): PartitionRecord | undefined {
     return this.#cache.record(partition);
@@ -483,4 +520,20 @@ export class NodeCore implements NodeCoreEvents, Host {
   fail(handle: RequestHandle, error: RingkeepError): void {
     this.reply(handle, { result: 'failure', failure: toFailure(error) });
   }
+}
+
+/** Returns an empty set of effects. */
+function noEffects(): Effects {
+  return {
+    wal: [],
+    walReads: [],
+    walFloors: null,
+    store: [],
+    peers: [],
+    sealReplies: [],
+    reports: [],
+    replies: [],
+    events: [],
+    topologyChanged: null,
+  };
 }

@@ -3,6 +3,7 @@
  * data path needs no router (G10).
  * INVARIANT: a record is replaced only by a newer one: a higher epoch, or the same epoch and a higher revision.
  */
+
 import {
   ACK_DEFAULTS,
   type AckLevel,
@@ -36,7 +37,8 @@ export function joined(before: Topology | null, change: Topology): Topology {
 export class TopologyCache {
   #clusterId = '';
   #revision = 0;
-  #partitions = 0;
+  /** 0: no topology is known yet. */
+  partitionCount = 0;
   #replicationFactor = 0;
   #acks = ACK_DEFAULTS;
   /** How replicas are moved. */
@@ -44,14 +46,6 @@ export class TopologyCache {
   #keyspaceAcks: ReadonlyMap<string, AckLevel> = new Map();
   readonly #nodes = new Map<string, NodeRecord>();
   readonly #records = new Map<number, PartitionRecord>();
-
-  get known(): boolean {
-    return this.#partitions > 0;
-  }
-
-  get partitionCount(): number {
-    return this.#partitions;
-  }
 
   record(partition: number): PartitionRecord | undefined {
     return this.#records.get(partition);
@@ -70,7 +64,7 @@ export class TopologyCache {
   merge(topology: Topology): PartitionRecord[] {
     if (topology.partitions > 0) {
       this.#clusterId = topology.clusterId;
-      this.#partitions = topology.partitions;
+      this.partitionCount = topology.partitions;
       this.#replicationFactor = topology.replicationFactor;
     }
     if (topology.full || topology.acks) {
@@ -91,11 +85,11 @@ export class TopologyCache {
 
   /** The whole topology, or null before there is one. */
   snapshot(): Topology | null {
-    if (!this.known) return null;
+    if (this.partitionCount === 0) return null;
     return {
       clusterId: this.#clusterId,
       revision: this.#revision,
-      partitions: this.#partitions,
+      partitions: this.partitionCount,
       replicationFactor: this.#replicationFactor,
       full: true,
       acks: this.#acks,

@@ -1,9 +1,6 @@
 /** Collects the keys of one replica whose values are not known any more, and makes few ranges of them. */
 import { LOST_RANGES_MAX } from '../../common/limits.ts';
-import type { Command } from '../core/state/entry.ts';
-import { keyCommands } from '../core/state/entry.ts';
-import { needsOf } from '../core/state/apply.ts';
-import { ALL_KEYS, hexOf, isLost } from '../core/state/lost-keys.ts';
+import { ALL_KEYS, type Command, hexOf, isLost, keyCommands, needsOf } from '../core/index.ts';
 import { overlap, type RowRange } from '../store.ts';
 import type { LostKeys } from '../wal/types.ts';
 

@@ -3,9 +3,7 @@
  * read within the call. Only for a partition's only voter: all that it holds counts as committed.
  */
 import { promisify } from 'node:util';
-import { DamagedRowError } from '../core/state/layout.ts';
-import { ReplicaLog } from '../core/state/log.ts';
-import { Machine, type MachineState } from '../core/state/machine.ts';
+import { DamagedRowError, Machine, type MachineState, ReplicaLog } from '../core/index.ts';
 import type { Store, StoreWrite } from '../store.ts';
 import type { WalEntry } from '../wal/types.ts';
 
@@ -58,7 +56,6 @@ export async function redo(
     read: ({ key, done }) => done(null, store.getSync(key)),
     applied: (index) => machine.outcomes.forget(index),
     damaged: (reason) => raise(new DamagedRowError(reason)),
-    failed: raise,
     decided: () => {},
     wrote: () => {},
     resume: () => {},

@@ -6,13 +6,34 @@
  * names all keys.
  */
 import { NO_BYTES } from '../../common/bytes.ts';
-import { decodeEntry } from '../core/state/entry.ts';
-import { EpochStarts } from '../core/state/epoch-starts.ts';
-import * as layout from '../core/state/layout.ts';
-import type { MachineState } from '../core/state/machine.ts';
-import { blankState, replayDedup } from '../core/replica-set.ts';
-import { SaltSets } from '../core/state/salt-sets.ts';
-import { type DedupLimits, DedupTable } from '../core/state/dedup-table.ts';
+import {
+  behindApplied,
+  blankState,
+  DamagedRowError,
+  type DedupLimits,
+  DedupTable,
+  decodeApplied,
+  decodeEntry,
+  decodeValue,
+  EpochStarts,
+  encodeApplied,
+  expiryRow,
+  type MachineState,
+  openRow,
+  relativeKey,
+  replayDedup,
+  SaltSets,
+  type StoredValue,
+  sealRow,
+  storeKey,
+  storeRange,
+  TABLE_DEDUP,
+  TABLE_EPOCHS,
+  TABLE_EXPIRIES,
+  TABLE_META,
+  TABLE_VALUES,
+  verifyRow,
+} from '../core/index.ts';
 import type { NodeStore } from '../level-store.ts';
 import { keyAfter, overlap, type RowRange, type StoreRow, type StoreWrite } from '../store.ts';
 import type { RecoveredReplica, ReplicaMeta, WalEntry } from '../wal/types.ts';
@@ -36,8 +57,8 @@ export interface Remains extends RecoveredReplica {
 
 /** Returns how far the store says that it has applied a replica's log; 0 if it does not. */
 export function storedIndex(store: NodeStore, { partition, meta }: RecoveredReplica): number {
-  const bytes = store.getSync(layout.storeKey(partition, meta.generation, layout.TABLE_META, NO_BYTES));
-  return (bytes && unlessBad(() => layout.decodeApplied(layout.openRow(NO_BYTES, bytes)).index)) ?? 0;
+  const bytes = store.getSync(storeKey(partition, meta.generation, TABLE_META, NO_BYTES));
+  return (bytes && unlessBad(() => decodeApplied(openRow(NO_BYTES, bytes)).index)) ?? 0;
 }
 
 /** Tells whether the log has every entry that there ever was. One whose end is cut off looks whole, but to the store. */
@@ -62,7 +83,7 @@ function unlessBad<T>(decode: () => T): T | null {
   try {
     return decode();
   } catch (error) {
-    if (error instanceof layout.DamagedRowError) return null;
+    if (error instanceof DamagedRowError) return null;
     throw error;
   }
 }
@@ -77,7 +98,7 @@ class Salvage {
     this.#remains = remains;
     const { partition, meta, lost } = remains;
     this.#doubts = new Doubts(meta.lost ?? []);
-    const values = layout.storeRange(partition, meta.generation, layout.TABLE_VALUES);
+    const values = storeRange(partition, meta.generation, TABLE_VALUES);
     for (const rows of lost) this.#doubts.addRows(rows, values);
   }
 
@@ -92,15 +113,12 @@ class Salvage {
     const epoch = Math.max(state.mark.epoch, runs.at(-1)?.epoch ?? 0, meta.baseEpoch, 1);
     const markRow = (logTime: number): StoreWrite =>
       this.#sealed(
-        layout.TABLE_META,
-        layout.encodeApplied(
-          { index, epoch, logTime },
-          state.salts.size === 0 ? NO_BYTES : state.salts.encode(),
-        ),
+        TABLE_META,
+        encodeApplied({ index, epoch, logTime }, state.salts.size === 0 ? NO_BYTES : state.salts.encoded),
       );
     await write(store, [...this.#bad, markRow(state.mark.logTime)]);
-    const isNoMark = ({ key }: StoreWrite): boolean => layout.relativeKey(key)[0] !== layout.TABLE_META;
-    const { mark, epochs, sessions } = await redo(
+    const isNoMark = ({ key }: StoreWrite): boolean => relativeKey(key)[0] !== TABLE_META;
+    const { mark, epochs, dedup } = await redo(
       { store, partition, generation: meta.generation },
       state,
       entries(state.mark.index + 1),
@@ -110,8 +128,8 @@ class Salvage {
     const now = Math.max(mark.logTime, Date.now());
     await write(store, [
       markRow(now + 1),
-      this.#sealed(layout.TABLE_EPOCHS, epochs.encode()),
-      this.#sealed(layout.TABLE_DEDUP, sessions.encode(index)),
+      this.#sealed(TABLE_EPOCHS, epochs.encode()),
+      this.#sealed(TABLE_DEDUP, dedup.encode(index)),
     ]);
     const lost = this.#doubts.ranges();
     const { broken: _, ...promise } = meta;
@@ -135,23 +153,23 @@ class Salvage {
   async #startingPoint(): Promise<{ state: MachineState; known: { mark: boolean; sessions: boolean } }> {
     const { lost, limits, firstIndex, entries } = this.#remains;
     const blank = blankState(limits);
-    const applied = this.#row(layout.TABLE_META);
-    const mark = applied ? layout.decodeApplied(applied) : blank.mark;
-    const table = this.#row(layout.TABLE_DEDUP);
-    const { sessions, index: tableIndex } = table ? DedupTable.decode(table, limits) : { ...blank, index: 0 };
+    const applied = this.#row(TABLE_META);
+    const mark = applied ? decodeApplied(applied) : blank.mark;
+    const table = this.#row(TABLE_DEDUP);
+    const { dedup, index: tableIndex } = table ? DedupTable.decode(table, limits) : { ...blank, index: 0 };
     const shown = Math.max(mark.index, tableIndex, await this.#survey(mark.index));
-    const from = this.#key(layout.TABLE_META);
+    const from = this.#key(TABLE_META);
     const isMarkHit = applied === null || lost.some((rows) => overlap(rows, { from, to: keyAfter(from) }));
     // The log's head went only when the store had it. If a whole mark says otherwise, the store has gone back.
     const index = Math.max(shown, firstIndex - 1);
     if (index > mark.index && !isMarkHit) this.#doubts.addAll();
-    replayDedup(sessions, entries(tableIndex + 1), index);
-    const epochs = EpochStarts.decode(this.#row(layout.TABLE_EPOCHS) ?? NO_BYTES);
+    replayDedup(dedup, entries(tableIndex + 1), index);
+    const epochs = EpochStarts.decode(this.#row(TABLE_EPOCHS) ?? NO_BYTES);
     const state = {
       ...blank,
       mark: { ...mark, index },
-      sessions,
-      salts: applied ? SaltSets.decode(layout.behindApplied(applied)) : blank.salts,
+      dedup,
+      salts: applied ? SaltSets.decode(behindApplied(applied)) : blank.salts,
       epochs: index === mark.index && epochs.lastEpoch === mark.epoch ? epochs : blank.epochs,
     };
     return { state, known: { mark: !isMarkHit, sessions: firstIndex <= tableIndex + 1 } };
@@ -160,15 +178,14 @@ class Salvage {
   /** Reads every row, and writes the times of values to expire again. Resolves with the highest version. */
   async #survey(markIndex: number): Promise<number> {
     const { store, partition, meta } = this.#remains;
-    const range = { ...layout.storeRange(partition, meta.generation), bytesMax: PAGE_BYTES };
+    const range = { ...storeRange(partition, meta.generation), bytesMax: PAGE_BYTES };
     let highest = 0;
     for (let from: Uint8Array | null = range.from; from !== null; ) {
       const { rows, more } = await store.page({ ...range, from });
       const expiries: StoreWrite[] = [];
       for (const [key, { kind, version, expiresAt }] of this.#valuesIn(rows)) {
         highest = Math.max(highest, version);
-        if (expiresAt > 0)
-          expiries.push(this.#sealed(layout.TABLE_EXPIRIES, NO_BYTES, layout.expiryRow(expiresAt, key)));
+        if (expiresAt > 0) expiries.push(this.#sealed(TABLE_EXPIRIES, NO_BYTES, expiryRow(expiresAt, key)));
         // The mark that is gone may have said that it is salted, and only a part of a sum.
         if (kind === 'counter' && version > markIndex) this.#doubts.addKey(key);
       }
@@ -178,30 +195,30 @@ class Salvage {
     return highest;
   }
 
-  *#valuesIn(rows: readonly StoreRow[]): Generator<[Uint8Array, layout.StoredValue]> {
+  *#valuesIn(rows: readonly StoreRow[]): Generator<[Uint8Array, StoredValue]> {
     for (const { key, value } of rows) {
-      const relative = layout.relativeKey(key);
+      const relative = relativeKey(key);
       const row = relative.subarray(1);
-      if (unlessBad(() => layout.verifyRow(relative, value)) === null) {
+      if (unlessBad(() => verifyRow(relative, value)) === null) {
         // Its key may be what is wrong with it: then any other one may be missing.
         this.#doubts.addAll();
         this.#bad.push({ key, value: null });
-      } else if (relative[0] === layout.TABLE_VALUES) yield [row, layout.decodeValue(row, value)];
+      } else if (relative[0] === TABLE_VALUES) yield [row, decodeValue(row, value)];
     }
   }
 
   #key(table: number, row = NO_BYTES): Buffer {
-    return layout.storeKey(this.#remains.partition, this.#remains.meta.generation, table, row);
+    return storeKey(this.#remains.partition, this.#remains.meta.generation, table, row);
   }
 
   /** The only row of a table; undefined: there is none; null: it is bad. */
   #row(table: number): Buffer | null | undefined {
     const bytes = this.#remains.store.getSync(this.#key(table));
-    return bytes && unlessBad(() => layout.openRow(NO_BYTES, bytes));
+    return bytes && unlessBad(() => openRow(NO_BYTES, bytes));
   }
 
   #sealed(table: number, bytes: Uint8Array, row = NO_BYTES): StoreWrite {
-    return { key: this.#key(table, row), value: layout.sealRow(row, bytes) };
+    return { key: this.#key(table, row), value: sealRow(row, bytes) };
   }
 }
 

@@ -4,12 +4,15 @@
  */
 import { parseReplicaId } from '../../common/replica-id.ts';
 import type { PartitionRecord, Topology } from '../../common/topology.ts';
-import type { NodeCoreOptions } from '../core/host/options.ts';
-import { UnknownEntryError } from '../core/state/entry.ts';
-import { generationOf, storeRange } from '../core/state/layout.ts';
-import { GENERATIONS_PER_BOOT } from '../core/node-core.ts';
-import { blankMeta } from '../core/replica-set.ts';
-import { dedupLimits } from '../core/state/dedup-table.ts';
+import {
+  blankMeta,
+  dedupLimits,
+  GENERATIONS_PER_BOOT,
+  generationOf,
+  type NodeCoreOptions,
+  storeRange,
+  UnknownEntryError,
+} from '../core/index.ts';
 import type { NodeStore } from '../level-store.ts';
 import { overlap, type RowRange } from '../store.ts';
 import type { RecoveredReplica, ReplicaMeta, WalAppend } from '../wal/types.ts';

@@ -1,6 +1,6 @@
 /** What a node does before it stops in good order: its leaderships go to others, and who waits is answered. */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { NodeCore } from '../core/node-core.ts';
+import type { NodeCore } from '../core/index.ts';
 import type { ControllerLinks } from './controllers.ts';
 import type { Engine } from './engine.ts';
 

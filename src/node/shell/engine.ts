@@ -8,8 +8,7 @@ import { assert } from '../../common/errors.ts';
 import { TICK_MS } from '../../common/limits.ts';
 import type { Topology } from '../../common/topology.ts';
 import type { PeerMessage, ReplicaReport, Reply, SealReply } from '../../wire/protocol/index.ts';
-import type { CoreEvent, Effects, StoreEffect } from '../core/host/effects.ts';
-import type { NodeCore } from '../core/node-core.ts';
+import type { CoreEvent, Effects, NodeCore, StoreEffect } from '../core/index.ts';
 import type { Store } from '../store.ts';
 import type { Wal } from '../wal/types.ts';
 

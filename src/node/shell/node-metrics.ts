@@ -1,8 +1,7 @@
 /** Prometheus metrics of a node. Labels come from fixed sets: operations, result codes, event names of our own. */
 import { Counter, createRegistry, Gauge, type Registry } from '../../common/metrics.ts';
 import type { Reply } from '../../wire/protocol/index.ts';
-import type { CoreFigures } from '../core/figures.ts';
-import type { CoreEvent } from '../core/host/effects.ts';
+import type { CoreEvent, CoreFigures } from '../core/index.ts';
 import { SLOW_BATCH_MS, type StorageFigures } from '../storage-figures.ts';
 
 /** Figures read when somebody asks. */

@@ -6,13 +6,13 @@ import type { HashReply } from '../../wire/protocol/index.ts';
 import {
   decodeApplied,
   openRow,
+  type Replica,
   relativeKey,
   storeKey,
   storeRange,
   TABLE_META,
   TABLE_VALUES,
-} from '../core/state/layout.ts';
-import type { Replica } from '../core/replication/replica.ts';
+} from '../core/index.ts';
 import type { Page, Store, StoreView } from '../store.ts';
 
 const CHUNK_BYTES = 256 * 1024;

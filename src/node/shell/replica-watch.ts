@@ -4,9 +4,7 @@
  */
 import { DiskError } from '../../common/disk/disk.ts';
 import type { ReplicaFigures } from '../../wire/protocol/index.ts';
-import { storeRange } from '../core/state/layout.ts';
-import type { Leadership } from '../core/replication/leader.ts';
-import type { Replica } from '../core/replication/replica.ts';
+import { type Leading, type Replica, storeRange } from '../core/index.ts';
 import type { LevelStore } from '../level-store.ts';
 
 interface Seen {
@@ -14,7 +12,7 @@ interface Seen {
   /** Requests per second since the look before. */
   readonly load: number;
   /** What the leadership had taken at the time of the look. */
-  readonly leadership: Leadership | null;
+  readonly leadership: Leading | null;
   readonly taken: number;
   readonly at: number;
 }
@@ -62,7 +60,7 @@ export class ReplicaWatch {
   #note(replica: Replica, bytes: number): void {
     this.#sized(replica, bytes);
     const at = performance.now();
-    const { leadership } = replica;
+    const leadership = replica.leading;
     const taken = leadership?.requests ?? 0;
     const before = this.#seen.get(replica);
     const known = before !== undefined && before.leadership === leadership;

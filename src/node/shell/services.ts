@@ -128,9 +128,7 @@ export function hotOf({ core }: Engine, limit: number): HotReply {
 
 /** The salted keys of the partitions that are led here, with the nodes that lead those of their copies. */
 function saltsOf(core: Engine['core']): SaltedKey[] {
-  const reports = [...core.replicas.byPartition.values()].flatMap(({ leadership }) =>
-    leadership === null ? [] : [...leadership.salts.report(), ...leadership.counters.report()],
-  );
+  const reports = core.leaderships().flatMap(({ salting }) => salting.report());
   if (reports.length === 0) return [];
   const leaders = new Map(core.topology()?.records.map(({ partition, leader }) => [partition, leader?.node]));
   const nodeOf = (partition: number): string => leaders.get(partition) ?? '';

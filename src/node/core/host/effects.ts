@@ -5,11 +5,12 @@
  * the core's event methods, after the shell has set the time with `advance`.
  * INVARIANT: `store` is one ordered queue; an `openView` sees exactly the writes before it.
  */
+
 import type { DiskError } from '../../../common/disk/disk.ts';
 import type { Topology } from '../../../common/topology.ts';
 import type { PeerMessage, ReplicaReport, Reply, SealReply } from '../../../wire/protocol/index.ts';
-import type { Page, PageRange, StoreView, StoreWrite } from '../../store.ts';
 import type { WalAppend, WalEntry } from '../../wal/types.ts';
+import type { StoreEffect } from '../state/index.ts';
 
 /** A read of log entries that are no longer in memory. */
 export interface WalReadEffect {
@@ -19,28 +20,6 @@ export interface WalReadEffect {
   readonly bytesMax: number;
   readonly done: (error: DiskError | null, result?: { gone: boolean; entries: WalEntry[] }) => void;
 }
-
-/** One step of the ordered store queue. */
-export type StoreEffect =
-  | {
-      readonly kind: 'write';
-      readonly batch: readonly StoreWrite[];
-      readonly done: (error: DiskError | null) => void;
-    }
-  | {
-      readonly kind: 'get';
-      readonly key: Uint8Array;
-      readonly done: (error: DiskError | null, value?: Uint8Array | undefined) => void;
-    }
-  | { readonly kind: 'openView'; readonly done: (error: DiskError | null, view?: StoreView) => void }
-  | ({
-      readonly kind: 'readView';
-      readonly view: StoreView;
-      readonly done: (error: DiskError | null, result?: Page) => void;
-    } & PageRange)
-  | { readonly kind: 'closeView'; readonly view: StoreView }
-  | { readonly kind: 'sync'; readonly done: (error: DiskError | null) => void }
-  | { readonly kind: 'clear'; readonly from: Uint8Array; readonly to: Uint8Array };
 
 /** A log event for the shell's logger: never a key or a value in it. */
 export interface CoreEvent {
@@ -65,20 +44,4 @@ export interface Effects {
   readonly events: CoreEvent[];
   /** What changed of the topology, to be persisted and pushed to those who watch; null: nothing. */
   topologyChanged: Topology | null;
-}
-
-/** Returns an empty set of effects. */
-export function noEffects(): Effects {
-  return {
-    wal: [],
-    walReads: [],
-    walFloors: null,
-    store: [],
-    peers: [],
-    sealReplies: [],
-    reports: [],
-    replies: [],
-    events: [],
-    topologyChanged: null,
-  };
 }

@@ -2,21 +2,16 @@
  * What a replica needs from its node: time, the WAL's and the store's queues, a way out for messages and replies. The
  * node core implements it; replicas know nothing else of each other.
  */
+
 import type { RingkeepError } from '../../../common/errors.ts';
 import type { AckLevel, PartitionRecord, Replica as ReplicaName } from '../../../common/topology.ts';
 import type { PeerMessage, Receipt, Reply, SealReply } from '../../../wire/protocol/index.ts';
 import type { WalAppend } from '../../wal/types.ts';
+import type { StoreEffect, StoreRead } from '../state/index.ts';
+import type { DiskRoom, TransferBudget, WalHolds } from '../transfers/index.ts';
+import type { CoreEvent, WalReadEffect } from './effects.ts';
 import type { NodeCoreOptions } from './options.ts';
-import type { TransferBudget } from '../transfers/budget.ts';
-import type { DiskRoom } from '../transfers/disk-room.ts';
-import type { CoreEvent, StoreEffect, WalReadEffect } from './effects.ts';
-import type { HotKeyFinder } from '../hot-keys/finder.ts';
 import type { PeerProtocols } from './peer-protocols.ts';
-import type { ReadViews } from '../reads/read-views.ts';
-import type { ScrubScheduler } from '../scrub/scheduler.ts';
-import type { StoreRead } from '../state/store-queue.ts';
-import type { WalHolds } from '../transfers/wal-holds.ts';
-import type { WatchLoad } from '../reads/watch-load.ts';
 
 /** An open client request on this node; its identity is that of the object. */
 export interface RequestHandle {
@@ -31,6 +26,7 @@ export interface RequestHandle {
 /** The body of a peer message: what `Host.send` puts into its envelope. */
 export type PeerBody = Omit<PeerMessage, 'partition' | 'from' | 'to' | 'epoch'>;
 
+/** The node, as its replicas see it. */
 export interface Host {
   readonly options: NodeCoreOptions;
   /** Monotonic and wall time of the current event, ms. */
@@ -49,12 +45,10 @@ export interface Host {
   /** Bytes of applied entries that one replica may keep in memory for followers. */
   readonly logCacheBytes: number;
   readonly protocols: PeerProtocols;
-  /** What the scrubs of this node share. */
-  readonly scrubs: ScrubScheduler;
   appendWal(record: WalAppend): number;
   readWal(effect: WalReadEffect): void;
   store(effect: StoreEffect): void;
-  /** Reads a value in its turn, if it is still `wanted` then; without `wanted`, before those (store-reads.ts). */
+  /** Reads a value in its turn, if it is still `wanted` then; without `wanted`, before those (store-queue.ts). */
   read(read: StoreRead, wanted?: () => boolean): void;
   send(partition: number, epoch: number, from: string, to: ReplicaName, body: PeerBody): void;
   /** Passes a message of another replica on to a node. */
@@ -69,16 +63,9 @@ export interface Host {
   nextGeneration(): number;
   /** A fresh id, unique with overwhelming probability. */
   uniqueId(): string;
-  /** What may be sent and taken of copies of replicas. */
-  readonly copies: TransferBudget;
-  /** Bytes of the copies of hot keys that all leaderships here hold. */
-  readonly keyCopies: { bytes: number };
-  /** What the watches of all leaderships here have in common. */
-  readonly watches: WatchLoad;
-  readonly views: ReadViews;
-  /** What is asked for most. */
-  readonly hot: HotKeyFinder;
-  /** Whether there is room for them. */
+  /** What may be sent and taken to fill replicas. */
+  readonly transfers: TransferBudget;
+  /** Whether there is room for those. */
   readonly room: DiskRoom;
   /** What of the WAL is kept for those who are sent a snapshot from here. */
   readonly holds: WalHolds;

@@ -1,12 +1,10 @@
 /**
- * The contract of the node core with its shell: options, events in, effects out. `NodeCore` (node-core.ts) is the one
- * production implementation; the simulator drives the same class.
+ * What the node core is given at its start: its identity and bounds, and what recovery has found.
  */
+
 import type { Topology } from '../../../common/topology.ts';
-import type { PeerMessage, Prepare, ReplicaReport, Request, Seal } from '../../../wire/protocol/index.ts';
 import type { Store } from '../../store.ts';
 import type { RecoveredReplica, WalEntry } from '../../wal/types.ts';
-import type { Effects } from './effects.ts';
 
 /** Identity and bounds of a node; sizes in bytes, times in ms. */
 export interface NodeCoreOptions {
@@ -22,7 +20,7 @@ export interface NodeCoreOptions {
   readonly walRetentionBytes: number;
   /** WAL bytes kept besides for replicas that are sent a snapshot (wal-holds.ts). */
   readonly walHeldBytes: number;
-  /** Free disk space below which no copies of replicas are taken (copy-room.ts). */
+  /** Free disk space below which no copies of replicas are taken (disk-room.ts). */
   readonly copyReserveBytes: number;
   readonly sessionWindowMs: number;
   /** How long idempotency keys are kept. */
@@ -53,50 +51,4 @@ export interface RestoreInput {
   readonly lastLsn: number;
   /** The last topology this node had persisted, or null. */
   readonly topology: Topology | null;
-}
-
-/** Events in. Every call may add effects; `advance` precedes each event with the current times. */
-export interface NodeCoreEvents {
-  /** Sets monotonic and wall time in ms. Wall time feeds log timestamps only. */
-  advance(now: number, wall: number): void;
-  restore(input: RestoreInput): void;
-  tick(): void;
-  /** A peer link to `node` came up anew: messages sent before may be lost. */
-  peerConnected(node: string): void;
-  /** `node`, whose messages come from now on, speaks this protocol version with us. */
-  peerSpeaks(node: string, protocol: number): void;
-  peerMessages(node: string, messages: readonly PeerMessage[]): void;
-  /**
-   * A full topology or changed records, pushed by a router. Once one names this very run of the node, it is admitted: until
-   * then it answers no Seal and no other node, since its directory may be an old copy that has forgotten what it swore.
-   */
-  topologyPushed(topology: Topology): void;
-  seal(seal: Seal): void;
-  prepare(prepare: Prepare): void;
-  /** A validated stream's request; the reply comes with the same connection and request id. */
-  request(connection: number, request: Request, clientId: Uint8Array): void;
-  cancel(connection: number, id: number): void;
-  connectionClosed(connection: number): void;
-  /** The WAL has fsynced everything up to `lsn`. */
-  durable(lsn: number): void;
-  diskFullChanged(full: boolean): void;
-  /**
-   * The WAL's size, and the bytes that were written to it since the start, told now and then: drives checkpoints. `firstIndex` tells the first entry that
-   * it has of a partition, at any time.
-   */
-  walSize(bytes: number, written: number, firstIndex: (partition: number) => number): void;
-  /** Free bytes of the disk, told now and then: whether copies of replicas are taken. */
-  diskSpace(freeBytes: number): void;
-  /** Whether a topology names this very run of the node. */
-  isAdmittedBy(topology: Topology): boolean;
-  /** Graceful stop: refusals say so; what is led here is served until the controller has handed it over. */
-  drain(): void;
-  take(): Effects;
-  topology(): Topology | null;
-  /** Reports for a new controller connection: of all replicas, and of those that this run has dropped. */
-  openingReports(): ReplicaReport[];
-  /** Reports of all replicas. */
-  reportAll(): ReplicaReport[];
-  /** Partitions that this node leads at present. */
-  leaderCount(): number;
 }

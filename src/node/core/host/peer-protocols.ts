@@ -1,4 +1,5 @@
 /** Which protocol versions the other nodes speak with this one, as far as they have connected since its start. */
+
 import { PROTOCOL_MAX } from '../../../common/limits.ts';
 
 export class PeerProtocols {

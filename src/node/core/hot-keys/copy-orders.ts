@@ -1,13 +1,15 @@
 /**
  * What the leader of a key's home tells the leaders that hold copies of it, and what it learns from their answers: dropped, held, or neither
- * known. It decides nothing about which copies there are to be (home-salts.ts).
+ * known. It decides nothing about which copies there are to be (home-copies.ts).
  * INVARIANT: a copy counts as dropped only if its holder says so, in the epoch in which the copy was installed or a later one; if nobody knows
  * who may have installed it, only a leader says so that a quorum has confirmed since; or if another leader is established there by now.
  */
+
 import { assert } from '../../../common/errors.ts';
 import type { Replica as ReplicaName } from '../../../common/topology.ts';
 import type { CopyOrder, CopyOrderKind, CopyReply, Value } from '../../../wire/protocol/index.ts';
-import type { Leadership } from '../replication/leader.ts';
+import type { Host } from '../host/index.ts';
+import type { Leader, Replica } from '../replication/index.ts';
 import { isDirect, targetOf } from './relay.ts';
 import type { Copy, SaltedKey } from './salted-key.ts';
 
@@ -20,15 +22,19 @@ const REFUSED_MS = 5_000;
 
 /** The orders of one leadership. */
 export class CopyOrders {
-  readonly #leadership: Leadership;
+  readonly #host: Host;
+  readonly #replica: Replica;
+  readonly #leader: Leader;
   readonly #dropped: (salted: SaltedKey) => void;
   #last = 0;
   /** Those that are not answered yet, by number. */
   readonly #asked = new Map<number, { readonly salted: SaltedKey; readonly copy: Copy }>();
 
   /** `dropped` is told of every copy that can answer no more. */
-  constructor(leadership: Leadership, dropped: (salted: SaltedKey) => void) {
-    this.#leadership = leadership;
+  constructor(replica: Replica, leader: Leader, dropped: (salted: SaltedKey) => void) {
+    this.#host = replica.host;
+    this.#replica = replica;
+    this.#leader = leader;
     this.#dropped = dropped;
   }
 
@@ -52,7 +58,7 @@ export class CopyOrders {
 
   /** Follows the topology, and looks after what is installed. */
   tick(salted: SaltedKey): void {
-    const { now } = this.#leadership.host;
+    const { now } = this.#host;
     for (const copy of salted.copies) {
       this.#follow(salted, copy);
       const isLost = copy.state === 'sent' && now - copy.orderedAt >= ORDER_RETRY_MS;
@@ -63,7 +69,7 @@ export class CopyOrders {
 
   /** Where another leader is established, a copy that was installed under an earlier one can answer nothing. */
   #follow(salted: SaltedKey, copy: Copy): void {
-    const record = this.#leadership.host.recordOf(copy.partition);
+    const record = this.#host.recordOf(copy.partition);
     if (copy.state === 'unknown' || record?.established !== true || record.epoch <= copy.epoch) return;
     copy.state = 'dropped';
     copy.token = '';
@@ -80,8 +86,7 @@ export class CopyOrders {
 
   /** Sends an order to the leader of a copy's partition, unless one is under way that does as well. */
   #order(salted: SaltedKey, copy: Copy, kind: CopyOrderKind, value: Value | null = null): void {
-    const { host, replica, epoch } = this.#leadership;
-    const isUnderWay = copy.order > 0 && host.now - copy.orderedAt < ORDER_RETRY_MS;
+    const isUnderWay = copy.order > 0 && this.#host.now - copy.orderedAt < ORDER_RETRY_MS;
     if (isUnderWay && (copy.ordered === kind || copy.ordered === 'COPY_DROP')) return;
     const isRepeated = copy.order > 0 && copy.ordered === kind && kind !== 'COPY_INSTALL';
     copy.tries = isRepeated && kind === 'COPY_DROP' ? copy.tries + 1 : 0;
@@ -92,23 +97,23 @@ export class CopyOrders {
     }
     copy.order = copy.number;
     copy.ordered = kind;
-    copy.orderedAt = host.now;
+    copy.orderedAt = this.#host.now;
     const isInstall = kind === 'COPY_INSTALL';
     // An install goes to the one whose token it has.
-    const record = host.recordOf(copy.partition);
-    const to = isInstall ? copy.holder : targetOf(record, host.options.nodeId, copy.tries);
+    const record = this.#host.recordOf(copy.partition);
+    const to = isInstall ? copy.holder : targetOf(record, this.#host.options.nodeId, copy.tries);
     if (to === null) return;
     this.#asked.set(copy.order, { salted, copy });
     const token = isInstall ? copy.token : '';
     const confirm = kind === 'COPY_DROP' && copy.state === 'unknown';
-    const head = { kind, home: replica.partition, number: copy.order };
+    const head = { kind, home: this.#replica.partition, number: copy.order };
     const copyOrder: CopyOrder = { ...head, key: salted.key, confirm, token, value };
-    host.send(copy.partition, epoch, replica.meta.replica, to, { body: 'copyOrder', copyOrder });
+    this.#leader.send(to, { body: 'copyOrder', copyOrder }, copy.partition);
   }
 
   /** The leader `from` of a copy's partition, in its epoch, has carried out an order. */
   onReply(from: ReplicaName, epoch: number, reply: CopyReply): void {
-    if (reply.homeEpoch !== this.#leadership.epoch) return;
+    if (reply.homeEpoch !== this.#leader.epoch) return;
     const asked = this.#asked.get(reply.number);
     // One of an earlier epoch knows nothing of what was installed since.
     if (asked === undefined || epoch < asked.copy.epoch) return;
@@ -116,7 +121,7 @@ export class CopyOrders {
     // One that was repeated is answered again, under a token that makes the one before void.
     if (copy.ordered === 'COPY_DROP') copy.order = 0;
     else this.#answered(copy);
-    copy.heardAt = this.#leadership.host.now;
+    copy.heardAt = this.#host.now;
     if (copy.ordered === 'COPY_DROP') {
       copy.state = 'dropped';
       // Where it cannot be reached nothing is installed.
@@ -130,7 +135,7 @@ export class CopyOrders {
       salted.copyReads += reply.reads;
     } else {
       // Not there, or not yet: only a token that is void keeps a late install away.
-      if (copy.ordered === 'COPY_INSTALL') salted.quietUntil = this.#leadership.host.now + REFUSED_MS;
+      if (copy.ordered === 'COPY_INSTALL') salted.quietUntil = this.#host.now + REFUSED_MS;
       this.#order(salted, copy, 'COPY_DROP');
     }
   }

@@ -2,11 +2,13 @@
  * What the leader of a salted counter's home has the leaders of its sub-counters do, and what these ask of it: each order is repeated under its number until it is
  * answered, by whoever leads the partition by then. It decides nothing (home-counters.ts, counter-sums.ts).
  */
+
 import { narrow } from '../../../common/text.ts';
 import type { CounterOrder, CounterOrderKind, CounterReply } from '../../../wire/protocol/index.ts';
-import type { Leadership } from '../replication/leader.ts';
+import type { Host } from '../host/index.ts';
+import type { Leader, Replica } from '../replication/index.ts';
+import type { CounterSet } from '../state/index.ts';
 import { targetOf } from './relay.ts';
-import type { CounterSet } from '../state/salt-sets.ts';
 
 /** An order that is not answered is repeated after this, ms. */
 const RETRY_MS = 100;
@@ -30,13 +32,17 @@ export interface PendingOrder {
 
 /** The orders of one leadership. */
 export class CounterOrders {
-  readonly #leadership: Leadership;
+  readonly #host: Host;
+  readonly #replica: Replica;
+  readonly #leader: Leader;
   #last = 0;
   /** Those that are not answered yet, by number. */
   readonly #pendingOrders = new Map<number, PendingOrder>();
 
-  constructor(leadership: Leadership) {
-    this.#leadership = leadership;
+  constructor(replica: Replica, leader: Leader) {
+    this.#host = replica.host;
+    this.#replica = replica;
+    this.#leader = leader;
   }
 
   /** Has something done with one sub-counter of a set, and tells the answer once, unless it is called off. */
@@ -48,16 +54,15 @@ export class CounterOrders {
     done: (answer: CounterAnswer) => void,
   ): PendingOrder {
     this.#last += 1;
-    const { replica, host } = this.#leadership;
     const order = {
       kind,
-      home: replica.partition,
+      home: this.#replica.partition,
       number: this.#last,
       key,
       set: counter.id,
       delta: narrow(counter.delta),
     };
-    const pending: PendingOrder = { partition, order, done, sentAt: host.now, tries: 0 };
+    const pending: PendingOrder = { partition, order, done, sentAt: this.#host.now, tries: 0 };
     this.#pendingOrders.set(order.number, pending);
     this.#send(pending);
     return pending;
@@ -69,24 +74,23 @@ export class CounterOrders {
   }
 
   #send(pending: PendingOrder): void {
-    const { host, replica, epoch } = this.#leadership;
     const { partition, order } = pending;
-    pending.sentAt = host.now;
-    const to = targetOf(host.recordOf(partition), host.options.nodeId, pending.tries);
+    pending.sentAt = this.#host.now;
+    const to = targetOf(this.#host.recordOf(partition), this.#host.options.nodeId, pending.tries);
     pending.tries += 1;
     if (to === null) return;
-    host.send(partition, epoch, replica.meta.replica, to, { body: 'counterOrder', counterOrder: order });
+    this.#leader.send(to, { body: 'counterOrder', counterOrder: order }, partition);
   }
 
   onReply({ number, homeEpoch, closed, value }: CounterReply): void {
     const pending = this.#pendingOrders.get(number);
-    if (homeEpoch !== this.#leadership.epoch || pending === undefined) return;
+    if (homeEpoch !== this.#leader.epoch || pending === undefined) return;
     this.#pendingOrders.delete(number);
     pending.done({ closed, value: BigInt(value) });
   }
 
   tick(): void {
-    const before = this.#leadership.host.now - RETRY_MS;
+    const before = this.#host.now - RETRY_MS;
     for (const pending of this.#pendingOrders.values()) if (pending.sentAt <= before) this.#send(pending);
   }
 

@@ -6,34 +6,34 @@
  * read, so at some moment in between the counter was just that. With other deltas it may never have been that: only weaker reads are told it.
  * INVARIANT: a read joins only a round that begins after it came; a sum is of one set.
  */
-import { type ErrorCode, RingkeepError } from '../../../common/errors.ts';
+
+import { toLatin1 } from '../../../common/bytes.ts';
 import { isInt64 } from '../../../common/text.ts';
 import type { Value } from '../../../wire/protocol/index.ts';
-import { failedRead } from '../state/answers.ts';
-import type { CounterOrders, PendingOrder } from './counter-orders.ts';
-import { counterOf, countOf } from '../state/apply.ts';
-import type { StoredValue } from '../state/layout.ts';
-import type { Leadership } from '../replication/leader.ts';
-import type { SubSet } from '../state/salt-sets.ts';
-
-/** Who asks for a sum. Exactly one of the last three is called, once. */
-export interface SumReader {
-  /** On the core's clock, ms. */
-  readonly deadline: number;
-  readonly isWanted: () => boolean;
-  readonly answer: (value: Value) => void;
-  /** The counter is not salted any more, or anew: it is to be read again. */
-  readonly again: () => void;
-  readonly fail: (error: RingkeepError) => void;
-}
+import type { Host, RequestHandle } from '../host/index.ts';
+import type { Leader, Replica } from '../replication/index.ts';
+import {
+  answerOf,
+  counterOf,
+  countOf,
+  failedRead,
+  type Machine,
+  type StoredValue,
+  type SubSet,
+} from '../state/index.ts';
+import type { CounterAnswer, CounterOrders, PendingOrder } from './counter-orders.ts';
 
 /** A read of a sum waits for so long at the most, ms, until a partition has failed over; then it asks again: its place is for others. */
 const WAIT_MS = 5_000;
 /** Reads of sums that may wait, of all counters of a partition. */
 const READERS_MAX = 1_024;
 
+/** Is told a sum; null: the counter is not salted any more, or anew, and is to be read again. */
+export type SumDone = (sum: Value | null) => void;
+
 interface Waiting {
-  readonly reader: SumReader;
+  readonly handle: RequestHandle;
+  readonly done: SumDone;
   /** Until then it waits. */
   readonly until: number;
 }
@@ -55,7 +55,10 @@ interface Summed {
 
 /** The sums of one leadership. */
 export class CounterSums {
-  readonly #leadership: Leadership;
+  readonly #host: Host;
+  readonly #machine: Machine;
+  readonly #replica: Replica;
+  readonly #leader: Leader;
   readonly #orders: CounterOrders;
   readonly #foundClosed: (key: Uint8Array, set: SubSet) => void;
   /** By user key (latin1). */
@@ -65,30 +68,37 @@ export class CounterSums {
 
   /** `foundClosed` is told of sets of which a sub-counter is closed. */
   constructor(
-    leadership: Leadership,
+    replica: Replica,
+    leader: Leader,
     orders: CounterOrders,
     foundClosed: (key: Uint8Array, set: SubSet) => void,
   ) {
-    this.#leadership = leadership;
+    this.#host = replica.host;
+    this.#machine = replica.machine;
+    this.#replica = replica;
+    this.#leader = leader;
     this.#orders = orders;
     this.#foundClosed = foundClosed;
   }
 
   /** Takes a read of a counter that has these sub-counters. `weak`: it need not be linearizable. */
-  add(key: Uint8Array, set: SubSet, weak: boolean, reader: SumReader): void {
+  add(handle: RequestHandle, key: Uint8Array, set: SubSet, weak: boolean, done: SumDone): void {
     if (!weak && set.counter.delta === 0n) {
       const message =
         'the sub-counters of this key take increments of any size, so that no sum of them is linearizable: read it at `session`, or unsalt it';
-      return reader.fail(this.#error('COUNTER_SALTED', message));
+      return this.#replica.refuse(handle, 'COUNTER_SALTED', message);
     }
     if (this.#readers >= READERS_MAX)
-      return reader.fail(
-        this.#error('OVERLOADED', 'too many reads of salted counters wait for their sums', 50),
+      return this.#replica.refuse(
+        handle,
+        'OVERLOADED',
+        'too many reads of salted counters wait for their sums',
+        50,
       );
     const summed = this.#of(key);
     this.#readers++;
-    const { now } = this.#leadership.host;
-    summed.waiting.push({ reader, until: Math.min(reader.deadline, now + WAIT_MS) });
+    const { now } = this.#host;
+    summed.waiting.push({ handle, done, until: Math.min(handle.deadline, now + WAIT_MS) });
     this.#begin(summed);
   }
 
@@ -98,7 +108,7 @@ export class CounterSums {
   }
 
   #of(key: Uint8Array): Summed {
-    const name = Buffer.from(key).toString('latin1');
+    const name = toLatin1(key);
     const known = this.#summed.get(name);
     if (known !== undefined) return known;
     const summed: Summed = { key: Buffer.from(key), waiting: [], round: null };
@@ -110,65 +120,51 @@ export class CounterSums {
     if (summed.round !== null || (summed.waiting.length === 0 && !always)) return;
     const readers = summed.waiting;
     summed.waiting = [];
-    const set = this.#leadership.replica.machine.salts.subSetOf(summed.key);
+    const set = this.#machine.salts.subSetOf(summed.key);
     if (set === null) {
       this.#readers -= readers.length;
-      for (const { reader } of readers) reader.again();
+      for (const { done } of readers) done(null);
       return;
     }
     const round: Round = { set, readers, pendingOrders: [], sum: 0n, missing: set.partitions.length };
     summed.round = round;
     for (const partition of set.partitions) {
-      const pending = this.#orders.order(
-        'COUNTER_LOOK',
-        summed.key,
-        set.counter,
-        partition,
-        ({ closed, value }) => {
-          round.sum += value;
-          round.missing--;
-          if (closed) this.#foundClosed(summed.key, set);
-          if (round.missing === 0) this.#readHome(summed, round);
-        },
-      );
-      round.pendingOrders.push(pending);
+      const told = ({ closed, value }: CounterAnswer): void => {
+        round.sum += value;
+        round.missing--;
+        if (closed) this.#foundClosed(summed.key, set);
+        if (round.missing === 0) this.#readHome(summed, round);
+      };
+      round.pendingOrders.push(this.#orders.order('COUNTER_LOOK', summed.key, set.counter, partition, told));
     }
   }
 
   /** The home's own part is read last. */
   #readHome(summed: Summed, round: Round): void {
-    const { replica } = this.#leadership;
-    const isWanted = (): boolean => replica.leadership === this.#leadership;
-    replica.machine.read(summed.key, isWanted, (error, stored) => {
+    const isWanted = (): boolean => this.#leader.isCurrent;
+    this.#machine.read(summed.key, isWanted, (error, stored) => {
       if (summed.round !== round) return;
       summed.round = null;
-      const failure = error === null ? null : failedRead(replica.partition, error);
       this.#readers -= round.readers.length;
-      for (const { reader } of round.readers) this.#tell(reader, summed.key, round, stored, failure);
+      for (const reader of round.readers) {
+        if (error === null) this.#tell(reader, summed.key, round, stored);
+        else this.#host.fail(reader.handle, failedRead(this.#replica.partition, error));
+      }
       this.#begin(summed);
     });
   }
 
-  #tell(
-    reader: SumReader,
-    key: Uint8Array,
-    { set, sum }: Round,
-    stored: StoredValue | null,
-    failure: RingkeepError | null,
-  ): void {
-    const { machine, gets } = this.#leadership.replica;
-    if (failure !== null) return reader.fail(failure);
+  #tell({ handle, done }: Waiting, key: Uint8Array, { set, sum }: Round, stored: StoredValue | null): void {
+    const { salts, partition, decidedIndex } = this.#machine;
     // What was read belongs to this set only if that is in effect still.
-    if (machine.salts.subSetOf(key)?.counter.id !== set.counter.id) return reader.again();
+    if (salts.subSetOf(key)?.counter.id !== set.counter.id) return done(null);
     const total = sum + countOf(stored);
-    if (stored === null || !isInt64(total))
-      return reader.fail(
-        this.#error('COUNTER_OVERFLOW', 'the sum of the sub-counters does not fit into 64 bits'),
-      );
+    if (stored === null || !isInt64(total)) {
+      const message = 'the sum of the sub-counters does not fit into 64 bits';
+      return this.#replica.refuse(handle, 'COUNTER_OVERFLOW', message);
+    }
     // It is of no single write.
-    reader.answer(
-      gets.valueOf({ ...stored, ...counterOf(total), version: 0, epoch: 0 }, machine.decidedIndex),
-    );
+    done(answerOf({ ...stored, ...counterOf(total), version: 0, epoch: 0 }, partition, decidedIndex));
   }
 
   /** Ends what is past its deadline. */
@@ -194,28 +190,23 @@ export class CounterSums {
   }
 
   /** Whether somebody still waits; tells who has waited for too long. */
-  #isWanted({ reader, until }: Waiting, round: Round | null): boolean {
-    const { now } = this.#leadership.host;
-    if (reader.isWanted() && until > now) return true;
+  #isWanted({ handle, until }: Waiting, round: Round | null): boolean {
+    const { now } = this.#host;
+    if (this.#host.isOpen(handle) && until > now) return true;
     this.#readers--;
-    if (!reader.isWanted()) return false;
+    if (!this.#host.isOpen(handle)) return false;
     const where = round === null ? '' : ` of partitions ${round.set.partitions.join(', ')}`;
     const message = `the leaders${where}, which have sub-counters of the key, have not all told them in time`;
-    if (reader.deadline <= now) reader.fail(this.#error('DEADLINE_EXCEEDED', message));
-    else reader.fail(this.#error('UNAVAILABLE', message, 250));
+    if (handle.deadline <= now) this.#replica.refuse(handle, 'DEADLINE_EXCEEDED', message);
+    else this.#replica.refuse(handle, 'UNAVAILABLE', message, 250);
     return false;
-  }
-
-  #error(code: ErrorCode, message: string, retryAfterMs = 0): RingkeepError {
-    const { partition } = this.#leadership.replica;
-    return new RingkeepError(code, message, 'not_applied', { partition, retryAfterMs });
   }
 
   /** The leadership ends: nothing that waits may be answered. */
   end(): void {
     for (const { waiting, round } of this.#summed.values())
-      for (const { reader } of [...waiting, ...(round?.readers ?? [])])
-        if (reader.isWanted()) reader.fail(this.#error('NOT_LEADER', 'deposed'));
+      for (const { handle } of [...waiting, ...(round?.readers ?? [])])
+        this.#replica.refuse(handle, 'NOT_LEADER', 'deposed');
     this.#summed.clear();
     this.#readers = 0;
   }

@@ -1,21 +1,21 @@
 /**
  * What a node is asked for most, always on: rates of all its partitions, and of the keys with the most operations, which are sampled where there
  * are many. Old operations count less and less: half after `HALF_LIFE_MS`.
- * INVARIANT: memory is bounded: `HOT_KEYS_MAX` keys, `LOOKS_TOGETHER` looks, and two numbers for each partition that is asked for.
+ * INVARIANT: memory is bounded: `HOT_KEYS_MAX` keys, `SAMPLES_TOGETHER` samples, and two numbers for each partition that is asked for.
  * Cheap on purpose, since every operation passes here (docs/HOT-KEYS.md): what is looked at is put down, and counted with many others at a time, when
  * the processor has at hand what that takes.
  */
 
 import { toLatin1 } from '../../../common/bytes.ts';
+import { assert } from '../../../common/errors.ts';
 import { HOT_KEYS_MAX } from '../../../common/limits.ts';
 import type { Request } from '../../../wire/protocol/index.ts';
-import { splitUserKey, userKey } from '../state/layout.ts';
-import { TopKeys } from './top-keys.ts';
+import { splitUserKey, userKey } from '../state/index.ts';
 
 /** After so long, ms, an operation counts half; what is told are the rates of about the last half minute. */
 export const HALF_LIFE_MS = 10_000;
 /** With more operations than twice that per second, samples are looked at: that many, up to twice as many, per second. */
-const LOOKS_PER_SECOND = 1_000;
+const SAMPLES_PER_SECOND = 1_000;
 /** How often it is looked how to sample, ms. */
 const RATE_MS = 1_000;
 
@@ -52,19 +52,17 @@ interface Counts {
 }
 
 /** Operations on a key that were looked at and are not counted yet. */
-interface Look extends Rates {
+interface Sample extends Rates {
   /** User key (latin1). */
   readonly name: string;
   readonly led: number;
 }
 
-/** Looks that are counted together. */
-const LOOKS_TOGETHER = 256;
+/** Samples that are counted together. */
+const SAMPLES_TOGETHER = 256;
 
 /** Counts for one node. Times are monotonic ms. */
 export class HotKeyFinder {
-  /** Gets that were answered by what was read for another one, since the start. */
-  sharedReads = 0;
   readonly #sketch = new TopKeys(HOT_KEYS_MAX);
   readonly #partitions = new Map<number, Counts>();
   /** Time that the counts are of, ms; halved as they are. */
@@ -73,11 +71,11 @@ export class HotKeyFinder {
   #halvedAt = 0;
   #rateAt = 0;
   #sinceRate = 0;
-  #sample = 1;
+  #interval = 1;
   /** Operations until the next one that is looked at. */
   #skip = 1;
   #state: number;
-  #looks: Look[] = [];
+  #samples: Sample[] = [];
 
   /** `seed` chooses which operations are looked at. */
   constructor(seed: number) {
@@ -115,29 +113,29 @@ export class HotKeyFinder {
     this.#skip -= 1;
     if (this.#skip > 0) return;
     this.#skip = this.#draw();
-    const weight = this.#sample;
+    const weight = this.#interval;
     const name = toLatin1(userKey(keyspace, key));
-    this.#looks.push({ name, reads: reads * weight, writes: writes * weight, led: led * weight });
-    if (this.#looks.length >= LOOKS_TOGETHER) this.#counted();
+    this.#samples.push({ name, reads: reads * weight, writes: writes * weight, led: led * weight });
+    if (this.#samples.length >= SAMPLES_TOGETHER) this.#counted();
   }
 
   /** Returns the sketch with everything counted that was looked at. */
   #counted(): TopKeys {
     const sketch = this.#sketch;
-    for (const { name, reads, writes, led } of this.#looks) sketch.add(name, reads, writes, led);
-    this.#looks = [];
+    for (const { name, reads, writes, led } of this.#samples) sketch.add(name, reads, writes, led);
+    this.#samples = [];
     return sketch;
   }
 
-  /** Returns 1 to 2 * sample - 1, each as probable as the others (xorshift32). */
+  /** Returns 1 to 2 * interval - 1, each as probable as the others (xorshift32). */
   #draw(): number {
-    if (this.#sample === 1) return 1;
+    if (this.#interval === 1) return 1;
     let x = this.#state;
     x ^= x << 13;
     x ^= x >>> 17;
     x ^= x << 5;
     this.#state = x;
-    return 1 + ((x >>> 0) % (2 * this.#sample - 1));
+    return 1 + ((x >>> 0) % (2 * this.#interval - 1));
   }
 
   /** Time has passed. */
@@ -149,7 +147,7 @@ export class HotKeyFinder {
     this.#now = now;
     if (now - this.#rateAt >= RATE_MS) {
       const perSecond = (this.#sinceRate * 1_000) / (now - this.#rateAt);
-      this.#sample = sampleAt(perSecond);
+      this.#interval = intervalAt(perSecond);
       this.#rateAt = now;
       this.#sinceRate = 0;
     }
@@ -218,6 +216,171 @@ export class HotKeyFinder {
 }
 
 /** One of how many operations is looked at: a power of two. */
-function sampleAt(perSecond: number): number {
-  return Math.max(1, 2 ** Math.floor(Math.log2(Math.max(1, perSecond) / LOOKS_PER_SECOND)));
+function intervalAt(perSecond: number): number {
+  return Math.max(1, 2 ** Math.floor(Math.log2(Math.max(1, perSecond) / SAMPLES_PER_SECOND)));
+}
+
+/** A key and what was counted of it; halved as the sketch is. */
+export interface KeyCount {
+  readonly key: string;
+  readonly reads: number;
+  readonly writes: number;
+  /** Requests among them that only the leader answers by reading. */
+  readonly led: number;
+  /** What it may have had before it was counted. */
+  readonly error: number;
+}
+
+/**
+ * The keys that are asked for most, in bounded memory: Space-Saving (Metwally, Agrawal, El Abbadi, "Efficient computation of frequent and
+ * top-k elements in data streams", ICDT 2005). A key that is not among the counted ones takes the place of the one with the least count,
+ * and inherits that count as its error.
+ * INVARIANT: of `n` operations since the start (halvings included), no key with more than n / capacity is left out.
+ * INVARIANT: what is told of a key is at most what there was, and at most `error` less.
+ * The heap is lazy: a hit only counts; the order is put right when the least one is looked for. So hits are cheap, and many misses in a row
+ * meet a heap that is in order.
+ */
+export class TopKeys {
+  readonly #slots = new Map<string, number>();
+  readonly #keys: string[] = [];
+  readonly #reads: Float64Array;
+  readonly #writes: Float64Array;
+  readonly #led: Float64Array;
+  readonly #errors: Float64Array;
+  /** Slots, a heap by `ranks`. */
+  readonly #heap: Int32Array;
+  /** What the heap believes of each slot: the sum of its counts, or less. */
+  readonly #ranks: Float64Array;
+
+  /** `capacity`: keys that are counted, 1 or more. */
+  constructor(capacity: number) {
+    assert(capacity >= 1, 'keys are counted');
+    this.#reads = new Float64Array(capacity);
+    this.#writes = new Float64Array(capacity);
+    this.#led = new Float64Array(capacity);
+    this.#errors = new Float64Array(capacity);
+    this.#heap = new Int32Array(capacity);
+    this.#ranks = new Float64Array(capacity);
+  }
+
+  /** Counts operations on a key. */
+  add(key: string, reads: number, writes: number, led = 0): void {
+    const slot = this.#slots.get(key) ?? this.#admit(key);
+    this.#reads[slot]! += reads;
+    this.#writes[slot]! += writes;
+    this.#led[slot]! += led;
+  }
+
+  /** Time passes: everything counts half from now on. */
+  halve(): void {
+    for (const counts of [this.#reads, this.#writes, this.#led, this.#errors, this.#ranks])
+      for (let slot = 0; slot < this.#keys.length; slot += 1) counts[slot]! /= 2;
+  }
+
+  /** Returns the keys with the most operations that have certainly been there, at most `limit` of them, the first one first. */
+  top(limit: number): KeyCount[] {
+    const sums = this.#keys.map((_, slot) => this.#reads[slot]! + this.#writes[slot]!);
+    const slots = [...sums.keys()].sort((one, other) => sums[other]! - sums[one]!);
+    return slots.slice(0, limit).map((slot) => this.#countOf(slot));
+  }
+
+  /** Returns what was counted of a key; null: it is not among those that are. */
+  of(key: string): KeyCount | null {
+    const slot = this.#slots.get(key);
+    if (slot === undefined) return null;
+    return this.#countOf(slot);
+  }
+
+  /** Returns the operations of the key with the most. */
+  most(): number {
+    let most = 0;
+    for (let slot = 0; slot < this.#keys.length; slot += 1)
+      most = Math.max(most, this.#reads[slot]! + this.#writes[slot]!);
+    return most;
+  }
+
+  /** Returns the requests of the key with the most that only the leader answers. */
+  mostLed(): number {
+    let most = 0;
+    for (let slot = 0; slot < this.#keys.length; slot += 1) most = Math.max(most, this.#led[slot]!);
+    return most;
+  }
+
+  #countOf(slot: number): KeyCount {
+    return {
+      ...{ key: this.#keys[slot]!, reads: this.#reads[slot]!, writes: this.#writes[slot]! },
+      ...{ led: this.#led[slot]!, error: this.#errors[slot]! },
+    };
+  }
+
+  #admit(key: string): number {
+    const keys = this.#keys;
+    const heap = this.#heap;
+    const slots = this.#slots;
+    if (keys.length < heap.length) {
+      const slot = keys.length;
+      keys.push(key);
+      slots.set(key, slot);
+      heap[slot] = slot;
+      // It has nothing yet.
+      this.#raise(slot);
+      return slot;
+    }
+    const slot = this.#least();
+    slots.delete(keys[slot]!);
+    slots.set(key, slot);
+    keys[slot] = key;
+    this.#errors[slot] = this.#ranks[slot]!;
+    this.#reads[slot] = 0;
+    this.#writes[slot] = 0;
+    this.#led[slot] = 0;
+    return slot;
+  }
+
+  #sumOf(slot: number): number {
+    return this.#reads[slot]! + this.#writes[slot]! + this.#errors[slot]!;
+  }
+
+  /** Returns the slot with the least sum. */
+  #least(): number {
+    for (;;) {
+      const slot = this.#heap[0]!;
+      const sum = this.#sumOf(slot);
+      if (this.#ranks[slot] === sum) return slot;
+      this.#ranks[slot] = sum;
+      this.#sink(0);
+    }
+  }
+
+  #sink(from: number): void {
+    const heap = this.#heap;
+    const ranks = this.#ranks;
+    const size = this.#keys.length;
+    const slot = heap[from]!;
+    const rank = ranks[slot]!;
+    let at = from;
+    for (;;) {
+      let child = 2 * at + 1;
+      if (child >= size) break;
+      if (child + 1 < size && ranks[heap[child + 1]!]! < ranks[heap[child]!]!) child += 1;
+      if (ranks[heap[child]!]! >= rank) break;
+      heap[at] = heap[child]!;
+      at = child;
+    }
+    heap[at] = slot;
+  }
+
+  #raise(from: number): void {
+    const heap = this.#heap;
+    const ranks = this.#ranks;
+    const slot = heap[from]!;
+    let at = from;
+    while (at > 0) {
+      const parent = (at - 1) >> 1;
+      if (ranks[heap[parent]!]! <= ranks[slot]!) break;
+      heap[at] = heap[parent]!;
+      at = parent;
+    }
+    heap[at] = slot;
+  }
 }

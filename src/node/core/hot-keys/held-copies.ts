@@ -1,18 +1,19 @@
 /**
  * The copies of hot keys of other partitions that a leader holds, in memory: what they are answered from goes through this partition's
  * linearizable reads, so a copy can answer only while nobody else may lead this partition, and is gone with the leadership. Nothing of it
- * is in any log. The home's leader (home-salts.ts) says what is held; this side only keeps the tokens apart.
+ * is in any log. The home's leader (home-copies.ts) says what is held; this side only keeps the tokens apart.
  * INVARIANT: a copy is installed only under the token that was made when it was dropped last, and each token serves once: an order that
  * was overtaken, repeated or sent by a deposed leader installs nothing.
  */
+
 import { toLatin1 } from '../../../common/bytes.ts';
 import { RingkeepError } from '../../../common/errors.ts';
 import { COPIES_HELD_BYTES_MAX, COPIES_HELD_MAX } from '../../../common/limits.ts';
-import type { Replica as ReplicaName } from '../../../common/topology.ts';
 import type { CopyOrder, Request, Value } from '../../../wire/protocol/index.ts';
-import type { RequestHandle } from '../host/host.ts';
-import { userKey } from '../state/layout.ts';
-import type { Leadership } from '../replication/leader.ts';
+import type { Host, RequestHandle } from '../host/index.ts';
+import type { Leader, ReadIndex, Replica } from '../replication/index.ts';
+import { userKey } from '../state/index.ts';
+import type { Asker } from './relay.ts';
 
 interface Held {
   /** Of the leader of the key's home that was heard last. */
@@ -24,20 +25,23 @@ interface Held {
   reads: number;
 }
 
-/** The leader of a key's home. */
-interface Asker {
-  readonly replica: ReplicaName;
-  readonly epoch: number;
-}
-
 /** The copies that one leadership holds. */
 export class HeldCopies {
-  readonly #leadership: Leadership;
+  readonly #host: Host;
+  readonly #replica: Replica;
+  readonly #leader: Leader;
+  readonly #readIndex: ReadIndex;
+  readonly #counts: { keyCopyBytes: number };
   /** By user key (latin1), the one that was dropped longest ago first. */
   readonly #held = new Map<string, Held>();
 
-  constructor(leadership: Leadership) {
-    this.#leadership = leadership;
+  /** `counts` are those of all leaderships of the node. */
+  constructor(replica: Replica, leader: Leader, readIndex: ReadIndex, counts: { keyCopyBytes: number }) {
+    this.#host = replica.host;
+    this.#replica = replica;
+    this.#leader = leader;
+    this.#readIndex = readIndex;
+    this.#counts = counts;
   }
 
   /** Copies that may be read. */
@@ -53,7 +57,7 @@ export class HeldCopies {
   /** Takes an order of the leader of a key's home. An order that is not answered is repeated. */
   onOrder(asker: Asker, order: CopyOrder): void {
     // Not before its own reads are served: what it says of copies is as good as those.
-    if (!this.#leadership.serving) return;
+    if (!this.#leader.serving) return;
     const name = toLatin1(order.key);
     const before = this.#held.get(name);
     if (before !== undefined && before.homeEpoch > asker.epoch) return;
@@ -67,16 +71,16 @@ export class HeldCopies {
   #drop(asker: Asker, order: CopyOrder, name: string): void {
     const reads = this.#held.get(name)?.reads ?? 0;
     this.#forget(name);
-    const token = this.#leadership.host.uniqueId();
+    const token = this.#host.uniqueId();
     this.#held.set(name, { homeEpoch: asker.epoch, token, value: null, reads: 0 });
     this.#makeRoom();
     const done = (): void => this.#answer(asker, order, token, false, reads);
-    if (order.confirm) this.#leadership.reads.confirm(done);
+    if (order.confirm) this.#readIndex.confirm(done);
     else done();
   }
 
   #forget(name: string): void {
-    this.#leadership.host.keyCopies.bytes -= this.#held.get(name)?.value?.value.byteLength ?? 0;
+    this.#counts.keyCopyBytes -= this.#held.get(name)?.value?.value.byteLength ?? 0;
     this.#held.delete(name);
   }
 
@@ -94,19 +98,17 @@ export class HeldCopies {
     const { token, value } = order;
     if (held !== undefined && token !== '' && held.token === token && value !== null) {
       held.token = '';
-      const { host, replica } = this.#leadership;
-      if (host.keyCopies.bytes + value.value.byteLength <= COPIES_HELD_BYTES_MAX) {
+      if (this.#counts.keyCopyBytes + value.value.byteLength <= COPIES_HELD_BYTES_MAX) {
         held.value = { ...value, value: Buffer.from(value.value) };
-        host.keyCopies.bytes += value.value.byteLength;
-      } else host.event({ level: 'warn', event: 'key_copy_refused', partition: replica.partition });
+        this.#counts.keyCopyBytes += value.value.byteLength;
+      } else this.#replica.event('warn', 'key_copy_refused');
     }
     this.#answer(asker, order, '', held?.value != null);
   }
 
   #answer(asker: Asker, { home, number }: CopyOrder, token: string, held: boolean, reads = 0): void {
-    const { host, replica, epoch } = this.#leadership;
     const copyReply = { number, homeEpoch: asker.epoch, token, held, reads };
-    host.send(home, epoch, replica.meta.replica, asker.replica, { body: 'copyReply', copyReply });
+    this.#leader.send(asker.replica, { body: 'copyReply', copyReply }, home);
   }
 
   /** The leadership ends, and with it its copies. */
@@ -116,19 +118,20 @@ export class HeldCopies {
 
   /** Reads the copy of a key, if there is one. */
   read(handle: RequestHandle, request: Request, home: number): void {
-    this.#leadership.requests += 1;
     const key = userKey(request.keyspace, request.key);
-    this.#leadership.reads.read(handle, () => this.#serve(handle, key, request, home));
+    this.#readIndex.read(handle, () => this.#serve(handle, key, request, home));
   }
 
   #serve(handle: RequestHandle, key: Uint8Array, request: Request, home: number): void {
-    const { host, replica } = this.#leadership;
     const held = this.#held.get(toLatin1(key));
     if (held?.value == null) {
-      const message = `partition ${replica.partition} holds no copy of the key`;
-      return host.fail(handle, new RingkeepError('NOT_LEADER', message, 'not_applied', { partition: home }));
+      const message = `partition ${this.#replica.partition} holds no copy of the key`;
+      return this.#host.fail(
+        handle,
+        new RingkeepError('NOT_LEADER', message, 'not_applied', { partition: home }),
+      );
     }
     held.reads += 1 + (request.sharedReads ?? 0);
-    host.reply(handle, { result: 'value', value: held.value });
+    this.#host.reply(handle, { result: 'value', value: held.value });
   }
 }

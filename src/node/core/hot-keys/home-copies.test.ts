@@ -156,7 +156,7 @@ describe('a copy', () => {
     // The next leader there has heard of nobody's copies.
     bench.lead('a', 2, [a, b], 1);
     bench.advance(2_000);
-    expect(bench.node('a').replica.leadership?.epoch).toBe(1);
+    expect(bench.node('a').driver.leadership?.leader.epoch).toBe(1);
     expect(bench.read('a', 2)).toBe('NOT_LEADER');
   });
 
@@ -289,7 +289,7 @@ describe('a write of a salted key', () => {
     expect([codes('none'), codes('OVERLOADED')]).toEqual([256, 44]);
     bench.advance(5_000);
     expect([codes('none'), codes('UNAVAILABLE')]).toEqual([0, 256]);
-    expect(bench.node('a').replica.leadership?.salts.waitingCount).toBe(0);
+    expect(bench.node('a').driver.leadership?.salting.keyCopies.waitingCount).toBe(0);
   });
 
   it('is one with its retries, though both have waited', () => {
@@ -425,7 +425,7 @@ describe('a key', () => {
     bench.lead('c', 2, [bench.node('b'), bench.node('c')]);
     bench.advance(600);
     expect(bench.read('b', 2)).toBe('one');
-    expect(bench.node('c').replica.leadership?.salts.report()).toMatchObject([
+    expect(bench.node('c').driver.leadership?.salting.keyCopies.report()).toMatchObject([
       { partition: 0, automatic: false, copies: [{ partition: 1, held: true }], waitingWrites: 0 },
     ]);
   });
@@ -480,7 +480,7 @@ describe('a key', () => {
   it('gets no copies by itself for ten minutes after somebody did not want any', () => {
     const bench = salted();
     expect(bench.salt(0)).toBe('');
-    const { salts } = bench.node('a').replica.leadership!;
+    const salts = bench.node('a').driver.leadership!.salting.keyCopies;
     const name = userKey('', Buffer.from(HOT));
     salts.adapt(name, 1);
     bench.advance(200);

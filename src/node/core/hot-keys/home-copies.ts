@@ -6,31 +6,36 @@
  * INVARIANT: an install carries what is decided, no entry of the log behind that touches the key, and a quorum has confirmed this leader
  * after the token of the install was made. A leader that was deposed meanwhile has no use for the tokens that it has.
  */
+
 import { toLatin1 } from '../../../common/bytes.ts';
-import { assert, type ErrorCode, RingkeepError } from '../../../common/errors.ts';
+import { assert, type ErrorCode } from '../../../common/errors.ts';
 import { SALT_PROTOCOL, SALTS_MAX } from '../../../common/limits.ts';
-import type { Replica as ReplicaName } from '../../../common/topology.ts';
-import type { CopyReply, Salts } from '../../../wire/protocol/index.ts';
-import { CopyOrders } from './copy-orders.ts';
-import { type Command, type Entry, touchedKeys } from '../state/entry.ts';
-import type { RequestHandle } from '../host/host.ts';
-import type { Leadership } from '../replication/leader.ts';
-import { entryOf } from '../state/log.ts';
-import { chooseCopies } from './placement.ts';
-import type { SaltSet } from '../state/salt-sets.ts';
+import type { Salts } from '../../../wire/protocol/index.ts';
+import type { Host, RequestHandle } from '../host/index.ts';
+import type { Leader, Proposal, ReadIndex, Replica } from '../replication/index.ts';
 import {
-  type Change,
+  answerOf,
+  type Command,
+  type Entry,
+  type Machine,
+  type SaltSet,
+  touchedKeys,
+} from '../state/index.ts';
+import { CopyOrders } from './copy-orders.ts';
+import type { Home } from './home.ts';
+import { chooseCopies } from './placement.ts';
+import {
   type Copy,
   droppedCopy,
   isOpen,
   reportOf,
   type SaltedKey,
   type SaltReport,
+  type SetChange,
   saltedKey,
   setOf,
   unknownCopy,
 } from './salted-key.ts';
-import type { Proposal } from '../replication/write-path.ts';
 
 /** A key that was not written for so long gets its copies back, ms. */
 const QUIET_MS = 25;
@@ -57,10 +62,15 @@ interface Waiting {
   readonly until: number;
 }
 
-/** The salts of one leadership. */
+/** The keys of one leadership that have copies. */
 export class HomeCopies {
-  readonly #leadership: Leadership;
-  readonly #orders: CopyOrders;
+  readonly #host: Host;
+  readonly #machine: Machine;
+  readonly #replica: Replica;
+  readonly #leader: Leader;
+  readonly #readIndex: ReadIndex;
+  readonly #home: Home;
+  readonly orders: CopyOrders;
   /** By user key (latin1). */
   readonly #keys = new Map<string, SaltedKey>();
   /** Writes that wait until no copy of their keys can answer any more, in order; bounded like all open requests. */
@@ -68,20 +78,18 @@ export class HomeCopies {
   /** Until when a key is not salted by itself, ms. */
   readonly #unwanted = new Map<string, number>();
 
-  constructor(leadership: Leadership) {
-    this.#leadership = leadership;
-    this.#orders = new CopyOrders(leadership, (salted) => this.#opened(salted));
-    const { machine, log } = leadership.replica;
-    for (const [name, set] of machine.salts.all())
-      if (set.counter === null) this.#inherit(Buffer.from(name, 'latin1'), set);
-    for (let index = machine.decidedIndex + 1; index <= log.lastIndex; index++) {
-      const { command } = entryOf(log.at(index)!);
-      if (command.kind === 'salt' && command.set.counter === null) this.#inherit(command.salted, command.set);
-    }
+  constructor(replica: Replica, leader: Leader, readIndex: ReadIndex, home: Home) {
+    this.#host = replica.host;
+    this.#machine = replica.machine;
+    this.#replica = replica;
+    this.#leader = leader;
+    this.#readIndex = readIndex;
+    this.#home = home;
+    this.orders = new CopyOrders(replica, leader, (salted) => this.#opened(salted));
   }
 
   /** An earlier leader may have installed copies there. */
-  #inherit(key: Uint8Array, { partitions, automatic }: SaltSet): void {
+  inherit(key: Uint8Array, { partitions, automatic }: SaltSet): void {
     const salted = this.#keyOf(key);
     salted.automatic = automatic;
     for (const partition of partitions)
@@ -94,8 +102,9 @@ export class HomeCopies {
     const known = this.#keys.get(name);
     if (known !== undefined) return known;
     // Whatever is in the log may touch the key; a new leadership begins with an entry behind all of that.
-    const salted = saltedKey(key, this.#leadership.replica.log.lastIndex + 1);
+    const salted = saltedKey(key, this.#replica.log.lastIndex + 1);
     this.#keys.set(name, salted);
+    this.#home.enlist();
     return salted;
   }
 
@@ -114,8 +123,7 @@ export class HomeCopies {
 
   /** What is salted here, for those who look at it. */
   report(): SaltReport[] {
-    const { partition } = this.#leadership.replica;
-    return [...this.#keys.values()].map((salted) => reportOf(salted, partition));
+    return [...this.#keys.values()].map((salted) => reportOf(salted, this.#replica.partition));
   }
 
   // ---------------------------------------------------------------- reads
@@ -124,7 +132,7 @@ export class HomeCopies {
   of(key: Uint8Array): Salts | null {
     const salted = this.#find(key);
     if (salted === undefined) return null;
-    const since = this.#leadership.host.now - SILENT_MS;
+    const since = this.#host.now - SILENT_MS;
     const held = salted.copies.filter(({ state, heardAt }) => state === 'held' && heardAt >= since);
     return held.length === 0 ? null : { partitions: held.map(({ partition }) => partition) };
   }
@@ -152,17 +160,17 @@ export class HomeCopies {
     const keys = touchedKeys(proposal.command).flatMap((key) => this.#find(key) ?? []);
     if (keys.every(isOpen)) return false;
     if (keys.some(({ waitingWrites }) => waitingWrites >= WAITING_MAX)) {
-      this.#refuse(proposal.handle, 'OVERLOADED', 'too many writes of a key wait for its copies', 50);
+      this.#replica.refuse(proposal.handle, 'OVERLOADED', 'too many writes of a key wait for its copies', 50);
       return true;
     }
     this.#waiting.push({
       proposal,
       keys,
-      until: Math.min(proposal.handle.deadline, this.#leadership.host.now + WAIT_MS),
+      until: Math.min(proposal.handle.deadline, this.#host.now + WAIT_MS),
     });
     for (const salted of keys) {
       salted.waitingWrites += 1;
-      this.#orders.dropAll(salted);
+      this.orders.dropAll(salted);
     }
     return true;
   }
@@ -175,7 +183,7 @@ export class HomeCopies {
       if (salted === undefined) continue;
       assert(isOpen(salted), 'a salted key is written only while no copy of it can answer');
       salted.touchedAt = index;
-      salted.quietUntil = Math.max(salted.quietUntil, this.#leadership.host.now + QUIET_MS);
+      salted.quietUntil = Math.max(salted.quietUntil, this.#host.now + QUIET_MS);
     }
   }
 
@@ -184,9 +192,9 @@ export class HomeCopies {
     const salted = this.#find(key);
     if (salted === undefined) return true;
     // What is due is looked for again after a while.
-    salted.quietUntil = this.#leadership.host.now + EXPIRES_MS;
+    salted.quietUntil = this.#host.now + EXPIRES_MS;
     if (isOpen(salted)) return true;
-    this.#orders.dropAll(salted);
+    this.orders.dropAll(salted);
     return false;
   }
 
@@ -198,11 +206,10 @@ export class HomeCopies {
   }
 
   #release(): void {
-    const { writes, host, pauseTarget } = this.#leadership;
     // They are told with the next tick that another leader is to come.
-    if (pauseTarget !== '') return;
+    if (this.#leader.isPaused) return;
     for (const { proposal } of this.#take(({ keys }) => keys.every(isOpen)))
-      if (host.isOpen(proposal.handle)) writes.take(proposal);
+      if (this.#host.isOpen(proposal.handle)) this.#home.resume(proposal);
   }
 
   /** Takes writes out of those that wait, in their order. */
@@ -219,48 +226,42 @@ export class HomeCopies {
 
   // ---------------------------------------------------------------- installs
 
-  onReply(from: ReplicaName, epoch: number, reply: CopyReply): void {
-    this.#orders.onReply(from, epoch, reply);
-  }
-
   /** Gives the copies back that were dropped, once the key is quiet. */
   #install(salted: SaltedKey): void {
-    const { host, replica, reads } = this.#leadership;
-    const isQuiet = host.now >= salted.quietUntil && replica.machine.decidedIndex >= salted.touchedAt;
-    if (!isQuiet || host.now < salted.busyUntil || !this.#mayInstall(salted)) return;
+    const isQuiet = this.#host.now >= salted.quietUntil && this.#machine.decidedIndex >= salted.touchedAt;
+    if (!isQuiet || this.#host.now < salted.busyUntil || !this.#mayInstall(salted)) return;
     const dropped = salted.copies.filter(({ state }) => state === 'dropped' || state === 'unknown');
     const ready = dropped.filter(({ state, token }) => state === 'dropped' && token !== '');
     for (const copy of dropped) {
       // One that was heard without a token cannot be reached directly.
-      if (!ready.includes(copy) && host.now - copy.heardAt >= TOKEN_MS) this.#orders.askToken(salted, copy);
+      if (!ready.includes(copy) && this.#host.now - copy.heardAt >= TOKEN_MS)
+        this.orders.askToken(salted, copy);
     }
     if (ready.length === 0) return;
-    salted.busyUntil = host.now + INSTALL_MS;
+    salted.busyUntil = this.#host.now + INSTALL_MS;
     const tokens = new Map(ready.map((copy) => [copy, copy.token]));
     // The tokens are older than this question: whoever leads after this leader makes them void.
-    reads.confirm(() => this.#read(salted, tokens));
+    this.#readIndex.confirm(() => this.#read(salted, tokens));
   }
 
   #mayInstall(salted: SaltedKey): boolean {
     // The copies of a set that is not decided yet would not be known to the next leader.
-    const isDecided = this.#leadership.replica.machine.salts.has(salted.key);
+    const isDecided = this.#machine.salts.has(salted.key);
     return isDecided && salted.change === null && salted.waitingWrites === 0;
   }
 
   #read(salted: SaltedKey, tokens: ReadonlyMap<Copy, string>): void {
-    const { replica } = this.#leadership;
-    const { machine } = replica;
-    const seenIndex = machine.decidedIndex;
+    const seenIndex = this.#machine.decidedIndex;
     const isWanted = (): boolean => true;
-    machine.read(salted.key, isWanted, (error, stored) => {
+    this.#machine.read(salted.key, isWanted, (error, stored) => {
       salted.busyUntil = 0;
-      const isEnded = replica.leadership !== this.#leadership || this.#find(salted.key) !== salted;
+      const isEnded = !this.#leader.isCurrent || this.#find(salted.key) !== salted;
       if (error !== null || isEnded || seenIndex < salted.touchedAt || !this.#mayInstall(salted)) return;
-      const value = replica.gets.valueOf(stored, seenIndex);
+      const value = answerOf(stored, this.#replica.partition, seenIndex);
       for (const [copy, token] of tokens) {
         const isOfSet = salted.copies.includes(copy);
         if (isOfSet && copy.state === 'dropped' && copy.token === token)
-          this.#orders.install(salted, copy, value);
+          this.orders.install(salted, copy, value);
       }
     });
   }
@@ -269,11 +270,8 @@ export class HomeCopies {
 
   /** Gives a key so many copies, or none any more, for a client, who is told once that is decided. */
   request(handle: RequestHandle, key: Uint8Array, copies: number): void {
-    const { host, pauseTarget } = this.#leadership;
     const refuse = (code: ErrorCode, message: string, retryAfterMs = 0): void =>
-      this.#refuse(handle, code, message, retryAfterMs);
-    if (pauseTarget !== '') return refuse('NOT_LEADER', 'the leadership is being handed over', 5);
-    if (host.diskFull) return refuse('DISK_FULL', 'the leader has no disk space', 1_000);
+      this.#replica.refuse(handle, code, message, retryAfterMs);
     const known = this.#find(key);
     if (copies === 0) this.#unwant(key);
     if (copies === 0 && known === undefined) return this.#confirm(handle, key);
@@ -281,7 +279,7 @@ export class HomeCopies {
       return refuse('OVERLOADED', 'the copies of this key are being changed', 50);
     const trouble = copies === 0 ? '' : this.#obstacle(key);
     if (trouble !== '') return refuse('UNAVAILABLE', trouble, 250);
-    const partitions = copies === 0 ? [] : chooseCopies(key, copies, host);
+    const partitions = copies === 0 ? [] : chooseCopies(key, copies, this.#host);
     if (copies > 0 && partitions.length === 0)
       return refuse('UNAVAILABLE', 'no other node leads a partition that could hold a copy', 250);
     this.#become(key, { partitions, automatic: false, counter: null }, handle);
@@ -290,29 +288,29 @@ export class HomeCopies {
   /** Tells a client that nothing is to be done, once a quorum has confirmed who says so. */
   #confirm(handle: RequestHandle, key: Uint8Array): void {
     const present = this.setOf(key);
-    this.#leadership.reads.read(handle, () => {
+    this.#readIndex.read(handle, () => {
       const { partitions = [] } = this.setOf(key) ?? {};
-      if (sameSet(partitions, present?.partitions ?? [])) this.#tell(handle, partitions);
-      else this.#refuse(handle, 'OVERLOADED', 'the copies of this key are being changed', 50);
+      if (sameSet(partitions, present?.partitions ?? []))
+        this.#home.tell(handle, { partitions: [...partitions] });
+      else this.#replica.refuse(handle, 'OVERLOADED', 'the copies of this key are being changed', 50);
     });
   }
 
   /** Somebody wants this key without copies: it gets none by itself for a while. */
   #unwant(key: Uint8Array): void {
-    const { now } = this.#leadership.host;
+    const { now } = this.#host;
     for (const [name, until] of this.#unwanted) if (until <= now) this.#unwanted.delete(name);
     if (this.#unwanted.size < SALTS_MAX) this.#unwanted.set(toLatin1(key), now + UNWANTED_MS);
   }
 
   /** The same by itself (salt-policy.ts), where nothing is in its way. */
   adapt(key: Uint8Array, copies: number): void {
-    const { host, pauseTarget } = this.#leadership;
     const known = this.#find(key);
-    const isChanging = (known !== undefined && known.change !== null) || this.#leadership.counters.has(key);
-    const isBusy = pauseTarget !== '' || host.diskFull || isChanging;
+    const isChanging = (known !== undefined && known.change !== null) || this.#home.isCounter(key);
+    const isBusy = !this.#leader.mayAppend || isChanging;
     if (isBusy || (copies > 0 && this.#obstacle(key) !== '')) return;
-    if (known === undefined && (this.#unwanted.get(toLatin1(key)) ?? 0) > host.now) return;
-    const partitions = copies === 0 ? [] : chooseCopies(key, copies, host);
+    if (known === undefined && (this.#unwanted.get(toLatin1(key)) ?? 0) > this.#host.now) return;
+    const partitions = copies === 0 ? [] : chooseCopies(key, copies, this.#host);
     if (copies > 0 && partitions.length === 0) return;
     // Spread anew, but not over fewer: the node that is missing may come back.
     if (copies > 0 && partitions.length < (known?.copies.length ?? 0)) return;
@@ -321,11 +319,10 @@ export class HomeCopies {
 
   /** Why a key cannot get copies; empty: it can. */
   #obstacle(key: Uint8Array): string {
-    if (!this.#leadership.serving) return 'the leader is not established yet';
-    const { size } = this.#leadership.counters;
-    if (this.#find(key) === undefined && this.#keys.size + size >= SALTS_MAX)
+    if (!this.#leader.serving) return 'the leader is not established yet';
+    if (this.#find(key) === undefined && this.#home.count() >= SALTS_MAX)
       return `a partition has at most ${SALTS_MAX} salted keys`;
-    return this.#leadership.protocolObstacle(SALT_PROTOCOL);
+    return this.#leader.protocolObstacle(SALT_PROTOCOL);
   }
 
   #become(key: Uint8Array, set: SaltSet, handle: RequestHandle | null): void {
@@ -337,22 +334,17 @@ export class HomeCopies {
       return;
     }
     for (const before of salted.change?.handles ?? [])
-      this.#refuse(before, 'CANCELLED', 'the copies of the key were ordered otherwise meanwhile');
+      this.#replica.refuse(before, 'CANCELLED', 'the copies of the key were ordered otherwise meanwhile');
     salted.change = { set, handles: handle === null ? [] : [handle], index: 0 };
-    this.#orders.dropAll(salted);
+    this.orders.dropAll(salted);
     this.#propose(salted);
   }
 
   /** Appends what a key's copies are to become, once none of the present ones can answer. */
   #propose({ key, change, copies }: SaltedKey): void {
-    const { pauseTarget, host } = this.#leadership;
-    if (change === null || change.index > 0 || pauseTarget !== '' || host.diskFull) return;
+    if (change === null || change.index > 0 || !this.#leader.mayAppend) return;
     if (copies.some(({ state }) => state !== 'dropped')) return;
-    change.index = this.#leadership.writes.append('quorum', null, {
-      kind: 'salt',
-      salted: key,
-      set: change.set,
-    });
+    change.index = this.#leader.append({ kind: 'salt', salted: key, set: change.set });
   }
 
   /** An entry was decided. */
@@ -370,24 +362,13 @@ export class HomeCopies {
     salted.automatic = automatic;
     if (change?.index === index) {
       salted.change = null;
-      for (const handle of change.handles) this.#tell(handle, partitions);
+      for (const handle of change.handles) this.#home.tell(handle, { partitions: [...partitions] });
     }
     if (partitions.length === 0 && salted.change === null) this.#keys.delete(toLatin1(key));
-    const { host, replica } = this.#leadership;
     const event = partitions.length > 0 ? 'key_salted' : 'key_unsalted';
     const copies = partitions.join(' ');
-    host.event({ level: 'info', event, partition: replica.partition, automatic, copies });
+    this.#replica.event('info', event, { automatic, copies });
     this.#opened(salted);
-  }
-
-  #tell(handle: RequestHandle, partitions: readonly number[]): void {
-    const { host, replica, epoch } = this.#leadership;
-    const version = replica.machine.decidedIndex;
-    host.succeed(handle, {
-      ...{ partition: replica.partition, epoch, version, index: version, durability: 'quorum', logTime: 0 },
-      ...{ duplicate: false, counter: 0, conditionFailed: false, items: [], repeated: false },
-      salts: { partitions: [...partitions] },
-    });
   }
 
   // ---------------------------------------------------------------- time
@@ -395,25 +376,24 @@ export class HomeCopies {
   /** Repeats orders, gives copies back, and ends what is past its deadline. */
   tick(): void {
     if (this.#keys.size === 0) return;
-    const { serving, pauseTarget } = this.#leadership;
     this.#expire();
     for (const salted of [...this.#keys.values()]) {
-      this.#orders.tick(salted);
-      if (salted.change !== null || salted.waitingWrites > 0) this.#orders.dropAll(salted);
+      this.orders.tick(salted);
+      if (salted.change !== null || salted.waitingWrites > 0) this.orders.dropAll(salted);
       this.#opened(salted);
-      if (serving && pauseTarget === '') this.#install(salted);
+      if (this.#leader.serving && !this.#leader.isPaused) this.#install(salted);
     }
   }
 
   #expire(): void {
-    const { host, pauseTarget } = this.#leadership;
-    for (const { proposal, keys } of this.#take(({ proposal: { handle }, until }) => {
-      return pauseTarget !== '' || until <= host.now || !host.isOpen(handle);
-    })) {
-      if (pauseTarget !== '') this.#refuse(proposal.handle, 'NOT_LEADER', 'the leader is about to change');
-      else if (proposal.handle.deadline <= host.now)
-        this.#refuse(proposal.handle, 'DEADLINE_EXCEEDED', whyClosed(keys));
-      else this.#refuse(proposal.handle, 'UNAVAILABLE', whyClosed(keys), 250);
+    const { isPaused } = this.#leader;
+    const { now } = this.#host;
+    const isOver = ({ proposal, until }: Waiting) => until <= now || !this.#host.isOpen(proposal.handle);
+    for (const { proposal, keys } of this.#take((waiting) => isPaused || isOver(waiting))) {
+      const { handle } = proposal;
+      if (isPaused) this.#replica.refuse(handle, 'NOT_LEADER', 'the leader is about to change');
+      else if (handle.deadline <= now) this.#replica.refuse(handle, 'DEADLINE_EXCEEDED', whyClosed(keys));
+      else this.#replica.refuse(handle, 'UNAVAILABLE', whyClosed(keys), 250);
     }
     for (const salted of this.#keys.values()) this.#expireChange(salted);
   }
@@ -422,8 +402,9 @@ export class HomeCopies {
   #expireChange(salted: SaltedKey): void {
     const { change } = salted;
     if (change === null || change.handles.length === 0) return;
-    const { host } = this.#leadership;
-    const open = change.handles.filter((handle) => host.isOpen(handle) && handle.deadline > host.now);
+    const open = change.handles.filter(
+      (handle) => this.#host.isOpen(handle) && handle.deadline > this.#host.now,
+    );
     for (const handle of change.handles)
       if (!open.includes(handle)) this.#endChange(change, handle, 'DEADLINE_EXCEEDED', 'not in time');
     change.handles = open;
@@ -432,28 +413,21 @@ export class HomeCopies {
     if (salted.copies.length === 0) this.#keys.delete(toLatin1(salted.key));
   }
 
-  #endChange({ index }: Change, handle: RequestHandle, code: ErrorCode, why: string): void {
-    const { host, replica } = this.#leadership;
+  #endChange({ index }: SetChange, handle: RequestHandle, code: ErrorCode, why: string): void {
     const message = `the copies of the key have not changed: ${why}`;
     // What is in the log may be committed by the next leader.
     const outcome = index > 0 ? 'unknown' : 'not_applied';
-    host.fail(handle, new RingkeepError(code, message, outcome, { partition: replica.partition }));
-  }
-
-  #refuse(handle: RequestHandle, code: ErrorCode, message: string, retryAfterMs = 0): void {
-    const { host, replica } = this.#leadership;
-    const details = { partition: replica.partition, retryAfterMs };
-    host.fail(handle, new RingkeepError(code, message, 'not_applied', details));
+    this.#replica.fail(handle, code, message, outcome);
   }
 
   /** The leadership ends. */
   end(): void {
-    for (const { proposal } of this.#waiting) this.#refuse(proposal.handle, 'NOT_LEADER', 'deposed');
+    for (const { proposal } of this.#waiting) this.#replica.refuse(proposal.handle, 'NOT_LEADER', 'deposed');
     for (const { change } of this.#keys.values())
       for (const handle of change?.handles ?? []) this.#endChange(change!, handle, 'NOT_LEADER', 'deposed');
     this.#waiting = [];
     this.#keys.clear();
-    this.#orders.end();
+    this.orders.end();
   }
 }
 

@@ -315,10 +315,10 @@ describe('unsalting a counter', () => {
 
   it('takes effect once, though its entry were appended twice', () => {
     const bench = saltedCounter();
-    const { writes } = bench.node('a').replica.leadership!;
+    const { leader } = bench.node('a').driver.leadership!;
     const fold = { kind: 'fold', salted: Buffer.from(`\0${HITS}`), id: bench.set(), sum: 10n } as const;
-    writes.append('quorum', null, fold);
-    writes.append('quorum', null, fold);
+    leader.append(fold);
+    leader.append(fold);
     bench.advance(200);
     expect(bench.read()).toBe('15');
   });

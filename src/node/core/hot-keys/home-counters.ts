@@ -5,21 +5,29 @@
  * INVARIANT: while a set is in the log, nothing is appended that touches its key but increments that the set allows, and its end.
  * INVARIANT: a set is appended only after all of its sub-counters are open, its end only after all of them are closed.
  */
+
 import { toLatin1 } from '../../../common/bytes.ts';
-import { assert, type ErrorCode, RingkeepError } from '../../../common/errors.ts';
+import { assert, type ErrorCode } from '../../../common/errors.ts';
 import { SALT_PROTOCOL, SALTS_MAX } from '../../../common/limits.ts';
 import { isInt64, narrow } from '../../../common/text.ts';
-import type { CounterReply, SaltOperation, Salts } from '../../../wire/protocol/index.ts';
+import type { SaltOperation, Salts } from '../../../wire/protocol/index.ts';
+import type { Host, RequestHandle } from '../host/index.ts';
+import type { Leader, Proposal, ReadIndex, Replica } from '../replication/index.ts';
+import {
+  type Command,
+  canBeSalted,
+  countOf,
+  type Entry,
+  incrementOf,
+  isSubSet,
+  type Machine,
+  makeSetId,
+  type SubSet,
+} from '../state/index.ts';
 import { CounterOrders } from './counter-orders.ts';
 import { CounterSums } from './counter-sums.ts';
-import type { Command, Entry } from '../state/entry.ts';
-import { countOf } from '../state/apply.ts';
-import type { RequestHandle } from '../host/host.ts';
-import type { Leadership } from '../replication/leader.ts';
-import { entryOf } from '../state/log.ts';
+import type { Home } from './home.ts';
 import { chooseCopies } from './placement.ts';
-import { canBeSalted } from '../state/apply-salts.ts';
-import { isSubSet, type SubSet } from '../state/salt-sets.ts';
 import {
   type CounterWish,
   counterReport,
@@ -30,8 +38,6 @@ import {
   saltedCounter,
 } from './salted-counter.ts';
 import type { SaltReport } from './salted-key.ts';
-import { incrementOf, makeSetId } from '../state/sub-rows.ts';
-import type { Proposal } from '../replication/write-path.ts';
 
 /** Sub-counters that are not open after so long are given up, so that writes go on, ms. */
 const OPEN_MS = 3_000;
@@ -42,30 +48,34 @@ const LOOK_MS = 5_000;
 
 /** The salted counters of one leadership. */
 export class HomeCounters {
+  readonly #host: Host;
+  readonly #machine: Machine;
+  readonly #replica: Replica;
+  readonly #leader: Leader;
+  readonly #readIndex: ReadIndex;
+  readonly #home: Home;
   readonly sums: CounterSums;
-  readonly #leadership: Leadership;
   readonly orders: CounterOrders;
   /** By user key (latin1). */
   readonly #keys = new Map<string, SaltedCounter>();
   /** Writes of keys that are about to be salted, in order; bounded like all open requests. */
   #waiting: Proposal[] = [];
 
-  constructor(leadership: Leadership) {
-    this.#leadership = leadership;
-    this.orders = new CounterOrders(leadership);
-    this.sums = new CounterSums(leadership, this.orders, (key, set) => this.#foundClosed(key, set));
-    const { machine, log } = leadership.replica;
-    for (const [name, set] of machine.salts.all())
-      if (isSubSet(set)) this.#inherit(Buffer.from(name, 'latin1'), set, 'salted');
-    for (let index = machine.decidedIndex + 1; index <= log.lastIndex; index++) {
-      const { command } = entryOf(log.at(index)!);
-      if (command.kind === 'salt' && isSubSet(command.set))
-        this.#inherit(command.salted, command.set, 'setting');
-    }
+  constructor(replica: Replica, leader: Leader, readIndex: ReadIndex, home: Home) {
+    this.#host = replica.host;
+    this.#machine = replica.machine;
+    this.#replica = replica;
+    this.#leader = leader;
+    this.#readIndex = readIndex;
+    this.#home = home;
+    this.orders = new CounterOrders(replica, leader);
+    this.sums = new CounterSums(replica, leader, this.orders, (key, set) => this.#foundClosed(key, set));
   }
 
-  #inherit(key: Uint8Array, set: SubSet, phase: 'salted' | 'setting'): void {
+  /** An earlier leader has appended this set. */
+  inherit(key: Uint8Array, set: SubSet, phase: 'salted' | 'setting'): void {
     this.#keys.set(toLatin1(key), saltedCounter(key, set, phase));
+    this.#home.enlist();
   }
 
   #find(key: Uint8Array): SaltedCounter | undefined {
@@ -87,10 +97,9 @@ export class HomeCounters {
 
   /** What is salted here, for those who look at it. */
   report(): SaltReport[] {
-    const { partition } = this.#leadership.replica;
     return [...this.#keys.values()].map((salted) => {
       const waiting = this.#waiting.filter(({ command }) => this.#named(command).includes(salted));
-      return counterReport(salted, partition, waiting.length);
+      return counterReport(salted, this.#replica.partition, waiting.length);
     });
   }
 
@@ -98,7 +107,7 @@ export class HomeCounters {
   of(key: Uint8Array): Salts | null {
     const salted = this.#find(key);
     if (salted?.phase !== 'salted' || salted.isStuck) return null;
-    return saltsOf(salted.set, this.#leadership.replica.machine.decidedIndex);
+    return saltsOf(salted.set, this.#machine.decidedIndex);
   }
 
   // ---------------------------------------------------------------- writes
@@ -117,7 +126,7 @@ export class HomeCounters {
     }
     const against = named.find((salted) => isSet(salted) && !isOwnPart(salted, proposal));
     if (against === undefined) return false;
-    this.#refuse(proposal.handle, 'COUNTER_SALTED', whyRefused(against.set, proposal));
+    this.#replica.refuse(proposal.handle, 'COUNTER_SALTED', whyRefused(against.set, proposal));
     return true;
   }
 
@@ -133,14 +142,13 @@ export class HomeCounters {
 
   /** What has waited for a key goes on. */
   #release(): void {
-    const { writes, host } = this.#leadership;
     const waiting = this.#waiting;
     this.#waiting = [];
     for (const proposal of waiting) {
-      if (!host.isOpen(proposal.handle)) continue;
+      if (!this.#host.isOpen(proposal.handle)) continue;
       if (this.#named(proposal.command).some(({ phase }) => phase === 'reading'))
         this.#waiting.push(proposal);
-      else writes.take(proposal);
+      else this.#home.resume(proposal);
     }
   }
 
@@ -148,14 +156,10 @@ export class HomeCounters {
 
   /** Makes a key a salted counter, or one like any other, for a client, who is told once that is decided. */
   request(handle: RequestHandle, key: Uint8Array, operation: SaltOperation): void {
-    const { host, pauseTarget } = this.#leadership;
-    if (pauseTarget !== '')
-      return this.#refuse(handle, 'NOT_LEADER', 'the leadership is being handed over', 5);
-    if (host.diskFull) return this.#refuse(handle, 'DISK_FULL', 'the leader has no disk space', 1_000);
     const known = this.#find(key);
     const { copies } = operation;
     if (known !== undefined && known.phase !== 'salted')
-      return this.#refuse(handle, 'OVERLOADED', 'the sub-counters of this key are being changed', 50);
+      return this.#replica.refuse(handle, 'OVERLOADED', 'the sub-counters of this key are being changed', 50);
     if (copies === 0) {
       if (known === undefined) this.#confirm(handle, key, null);
       else this.#close(known, handle, null);
@@ -163,10 +167,10 @@ export class HomeCounters {
     }
     if (operation.counter !== true) {
       const message = 'the key is a counter with sub-counters, and has no copies besides: unsalt it first';
-      return this.#refuse(handle, 'COUNTER_SALTED', message);
+      return this.#replica.refuse(handle, 'COUNTER_SALTED', message);
     }
-    if (this.#leadership.salts.setOf(key) !== null)
-      return this.#refuse(
+    if (this.#home.hasCopies(key))
+      return this.#replica.refuse(
         handle,
         'INVALID_ARGUMENT',
         'the key has copies, and no sub-counters besides: unsalt it first',
@@ -181,37 +185,36 @@ export class HomeCounters {
 
   /** Tells a client that nothing is to be done, once a quorum has confirmed who says so. */
   #confirm(handle: RequestHandle, key: Uint8Array, set: SubSet | null): void {
-    this.#leadership.reads.read(handle, () => {
+    this.#readIndex.read(handle, () => {
       if ((this.#find(key)?.set ?? null) === set) this.#tell(handle, set);
-      else this.#refuse(handle, 'OVERLOADED', 'the sub-counters of this key are being changed', 50);
+      else this.#replica.refuse(handle, 'OVERLOADED', 'the sub-counters of this key are being changed', 50);
     });
   }
 
   #most(key: Uint8Array, copies: number): number {
-    return chooseCopies(key, copies, this.#leadership.host).length;
+    return chooseCopies(key, copies, this.#host).length;
   }
 
   /** Why a key cannot be salted; empty: it can. */
   #obstacle(partitions: readonly number[]): string {
-    if (!this.#leadership.serving) return 'the leader is not established yet';
-    if (this.#keys.size + this.#leadership.salts.size >= SALTS_MAX)
-      return `a partition has at most ${SALTS_MAX} salted keys`;
+    if (!this.#leader.serving) return 'the leader is not established yet';
+    if (this.#home.count() >= SALTS_MAX) return `a partition has at most ${SALTS_MAX} salted keys`;
     if (partitions.length === 0) return 'no other node leads a partition that could have a sub-counter';
-    return this.#leadership.protocolObstacle(SALT_PROTOCOL);
+    return this.#leader.protocolObstacle(SALT_PROTOCOL);
   }
 
   // ---------------------------------------------------------------- salting
 
   #begin(key: Uint8Array, { copies, delta, handle }: CounterWish): void {
-    const { host } = this.#leadership;
-    const partitions = chooseCopies(key, copies, host);
+    const partitions = chooseCopies(key, copies, this.#host);
     const trouble = this.#obstacle(partitions);
-    if (trouble !== '') return this.#refuse(handle, 'UNAVAILABLE', trouble, 250);
-    const counter = { id: makeSetId(host.uniqueId(), delta), delta };
+    if (trouble !== '') return this.#replica.refuse(handle, 'UNAVAILABLE', trouble, 250);
+    const counter = { id: makeSetId(this.#host.uniqueId(), delta), delta };
     const set: SubSet = { partitions, automatic: false, counter };
-    const rest = { until: host.now + OPEN_MS, handles: [handle] };
+    const rest = { until: this.#host.now + OPEN_MS, handles: [handle] };
     const salted: SaltedCounter = { ...saltedCounter(key, set, 'opening'), ...rest };
     this.#keys.set(toLatin1(key), salted);
+    this.#home.enlist();
     this.#open(salted);
   }
 
@@ -224,7 +227,7 @@ export class HomeCounters {
         if (!closed) missing--;
         if (missing > 0) return;
         salted.phase = 'reading';
-        salted.heldAt = this.#leadership.replica.log.lastIndex;
+        salted.heldAt = this.#replica.log.lastIndex;
         this.#read(salted);
       }),
     );
@@ -232,11 +235,10 @@ export class HomeCounters {
 
   /** Reads what the key holds, once all is decided that may touch it. */
   #read(salted: SaltedCounter): void {
-    const { machine } = this.#leadership.replica;
-    if (salted.phase !== 'reading' || salted.isReading || machine.decidedIndex < salted.heldAt) return;
+    if (salted.phase !== 'reading' || salted.isReading || this.#machine.decidedIndex < salted.heldAt) return;
     salted.isReading = true;
     const isWanted = (): boolean => this.#find(salted.key) === salted;
-    machine.read(salted.key, isWanted, (error, stored) => {
+    this.#machine.read(salted.key, isWanted, (error, stored) => {
       salted.isReading = false;
       if (error !== null || !isWanted() || salted.phase !== 'reading') return;
       if (stored !== null && stored.kind !== 'counter')
@@ -248,11 +250,10 @@ export class HomeCounters {
   }
 
   #append(salted: SaltedCounter): void {
-    const { pauseTarget, writes } = this.#leadership;
-    if (pauseTarget !== '' || this.#find(salted.key) !== salted) return;
+    if (this.#leader.isPaused || this.#find(salted.key) !== salted) return;
     // The entry itself may be appended.
     salted.phase = 'setting';
-    writes.append('quorum', null, { kind: 'salt', salted: salted.key, set: salted.set });
+    this.#leader.append({ kind: 'salt', salted: salted.key, set: salted.set });
     this.#release();
   }
 
@@ -260,7 +261,7 @@ export class HomeCounters {
   #drop(salted: SaltedCounter, code: ErrorCode, message: string): void {
     for (const pending of salted.pendingOrders) this.orders.callOff(pending);
     this.#keys.delete(toLatin1(salted.key));
-    for (const handle of salted.handles) this.#refuse(handle, code, message);
+    for (const handle of salted.handles) this.#replica.refuse(handle, code, message);
     this.#release();
   }
 
@@ -284,25 +285,23 @@ export class HomeCounters {
   #foundClosed(key: Uint8Array, set: SubSet): void {
     const salted = this.#find(key);
     if (salted?.phase !== 'salted' || salted.set.counter.id !== set.counter.id) return;
-    if (this.#leadership.host.now >= salted.notBefore) this.#close(salted, null, null);
+    if (this.#host.now >= salted.notBefore) this.#close(salted, null, null);
   }
 
   /** Appends the end of a set, once all of its sub-counters are closed. */
   #fold(salted: SaltedCounter): void {
-    const { replica, host, pauseTarget, writes } = this.#leadership;
     const { key, set, finals } = salted;
     const isReady = salted.phase === 'closing' && finals.size === set.partitions.length;
-    if (!isReady || salted.isReading || pauseTarget !== '' || host.diskFull) return;
+    if (!isReady || salted.isReading || !this.#leader.mayAppend) return;
     salted.isReading = true;
     const isWanted = (): boolean => this.#find(key) === salted;
-    replica.machine.read(key, isWanted, (error, stored) => {
+    this.#machine.read(key, isWanted, (error, stored) => {
       salted.isReading = false;
-      if (error !== null || !isWanted() || salted.phase !== 'closing' || this.#leadership.pauseTarget !== '')
-        return;
+      if (error !== null || !isWanted() || salted.phase !== 'closing' || this.#leader.isPaused) return;
       const sum = [...finals.values()].reduce((total, value) => total + value, 0n);
       if (!isInt64(sum) || !isInt64(countOf(stored) + sum)) return this.#overflowed(salted);
       salted.phase = 'folding';
-      writes.append('quorum', null, { kind: 'fold', salted: key, id: set.counter.id, sum });
+      this.#leader.append({ kind: 'fold', salted: key, id: set.counter.id, sum });
     });
   }
 
@@ -310,12 +309,12 @@ export class HomeCounters {
   #overflowed(salted: SaltedCounter): void {
     salted.phase = 'salted';
     salted.isStuck = true;
-    salted.notBefore = this.#leadership.host.now + OVERFLOW_MS;
+    salted.notBefore = this.#host.now + OVERFLOW_MS;
     const handles = askersOf(salted);
     salted.handles = [];
     salted.next = null;
     const message = 'the sum of the sub-counters does not fit into 64 bits: bring it down first';
-    for (const handle of handles) this.#refuse(handle, 'COUNTER_OVERFLOW', message);
+    for (const handle of handles) this.#replica.refuse(handle, 'COUNTER_OVERFLOW', message);
   }
 
   // ---------------------------------------------------------------- what is decided
@@ -331,7 +330,7 @@ export class HomeCounters {
   #decidedSet(key: Uint8Array, set: SubSet): void {
     const salted = this.#find(key);
     if (salted?.set.counter.id !== set.counter.id) return;
-    const isThere = this.#leadership.replica.machine.salts.subSetOf(key)?.counter.id === set.counter.id;
+    const isThere = this.#machine.salts.subSetOf(key)?.counter.id === set.counter.id;
     // No leader appends a set that has no effect.
     if (!isThere) return this.#drop(salted, 'UNAVAILABLE', 'the key was written meanwhile');
     salted.phase = 'salted';
@@ -342,14 +341,14 @@ export class HomeCounters {
 
   /** Whether this leader, which a quorum has confirmed, knows of a set in its log, or is about to append it. If not, nobody ever will. */
   isOfKey(key: Uint8Array, id: number): boolean {
-    const sets = [this.#find(key)?.set, this.#leadership.replica.machine.salts.subSetOf(key)];
+    const sets = [this.#find(key)?.set, this.#machine.salts.subSetOf(key)];
     return sets.some((set) => set?.counter.id === id);
   }
 
   #decidedFold(key: Uint8Array, id: number): void {
     const salted = this.#find(key);
     if (salted === undefined || salted.set.counter.id !== id) return;
-    if (this.#leadership.replica.machine.salts.subSetOf(key) !== null) return this.#overflowed(salted);
+    if (this.#machine.salts.subSetOf(key) !== null) return this.#overflowed(salted);
     const { set, handles, next, pendingOrders } = salted;
     for (const pending of pendingOrders) this.orders.callOff(pending);
     for (const partition of set.partitions)
@@ -361,13 +360,8 @@ export class HomeCounters {
   }
 
   #event(event: string, { partitions, counter }: SubSet): void {
-    const { host, replica } = this.#leadership;
     const details = { delta: String(counter.delta), partitions: partitions.join(' ') };
-    host.event({ level: 'info', event, partition: replica.partition, ...details });
-  }
-
-  onReply(reply: CounterReply): void {
-    this.orders.onReply(reply);
+    this.#replica.event('info', event, details);
   }
 
   // ---------------------------------------------------------------- time
@@ -376,35 +370,37 @@ export class HomeCounters {
     this.orders.tick();
     this.sums.tick();
     if (this.#keys.size === 0) return;
-    const { host, serving } = this.#leadership;
     this.#expire();
     for (const salted of [...this.#keys.values()]) {
-      if (!isSet(salted) && host.now >= salted.until) {
+      if (!isSet(salted) && this.#host.now >= salted.until) {
         const where = salted.set.partitions.join(', ');
         const message = `the leaders of partitions ${where} have not opened sub-counters in time`;
         this.#drop(salted, 'UNAVAILABLE', message);
       }
       this.#read(salted);
       this.#fold(salted);
-      if (!serving || salted.phase !== 'salted' || host.now < salted.lookAt) continue;
-      salted.lookAt = host.now + LOOK_MS;
+      if (!this.#leader.serving || salted.phase !== 'salted' || this.#host.now < salted.lookAt) continue;
+      salted.lookAt = this.#host.now + LOOK_MS;
       this.sums.look(salted.key);
     }
   }
 
   #expire(): void {
-    const { host, pauseTarget } = this.#leadership;
     this.#waiting = this.#waiting.filter(({ handle }) => {
-      if (!host.isOpen(handle)) return false;
-      if (pauseTarget !== '') this.#refuse(handle, 'NOT_LEADER', 'the leader is about to change');
-      else if (handle.deadline <= host.now)
-        this.#refuse(handle, 'DEADLINE_EXCEEDED', 'the counter is being salted, which has taken too long');
+      if (!this.#host.isOpen(handle)) return false;
+      if (this.#leader.isPaused) this.#replica.refuse(handle, 'NOT_LEADER', 'the leader is about to change');
+      else if (handle.deadline <= this.#host.now)
+        this.#replica.refuse(
+          handle,
+          'DEADLINE_EXCEEDED',
+          'the counter is being salted, which has taken too long',
+        );
       else return true;
       return false;
     });
     for (const salted of this.#keys.values())
       for (const handle of askersOf(salted))
-        if (handle.deadline <= host.now)
+        if (handle.deadline <= this.#host.now)
           this.#giveUp(
             salted,
             handle,
@@ -415,30 +411,17 @@ export class HomeCounters {
 
   /** Tells who waits for a change that it is not seen here any more. What has begun may yet be brought to its end, here or by the next leader. */
   #giveUp(salted: SaltedCounter, handle: RequestHandle, code: ErrorCode, message: string): void {
-    const { host, replica } = this.#leadership;
     const outcome = isSet(salted) ? 'unknown' : 'not_applied';
-    host.fail(handle, new RingkeepError(code, message, outcome, { partition: replica.partition }));
+    this.#replica.fail(handle, code, message, outcome);
   }
 
   #tell(handle: RequestHandle, set: SubSet | null): void {
-    const { host, replica, epoch } = this.#leadership;
-    const version = replica.machine.decidedIndex;
-    host.succeed(handle, {
-      ...{ partition: replica.partition, epoch, version, index: version, durability: 'quorum', logTime: 0 },
-      ...{ duplicate: false, counter: 0, conditionFailed: false, items: [], repeated: false },
-      salts: set === null ? { partitions: [] } : saltsOf(set, version),
-    });
-  }
-
-  #refuse(handle: RequestHandle, code: ErrorCode, message: string, retryAfterMs = 0): void {
-    const { host, replica } = this.#leadership;
-    const details = { partition: replica.partition, ...(retryAfterMs > 0 ? { retryAfterMs } : {}) };
-    host.fail(handle, new RingkeepError(code, message, 'not_applied', details));
+    this.#home.tell(handle, set === null ? { partitions: [] } : saltsOf(set, this.#machine.decidedIndex));
   }
 
   /** The leadership ends. */
   end(): void {
-    for (const { handle } of this.#waiting) this.#refuse(handle, 'NOT_LEADER', 'deposed');
+    for (const { handle } of this.#waiting) this.#replica.refuse(handle, 'NOT_LEADER', 'deposed');
     for (const salted of this.#keys.values())
       for (const handle of askersOf(salted)) this.#giveUp(salted, handle, 'NOT_LEADER', 'deposed');
     this.#waiting = [];

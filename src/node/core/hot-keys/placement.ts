@@ -5,15 +5,7 @@
 
 import { SALT_PROTOCOL } from '../../../common/limits.ts';
 import { hashBytes } from '../../../common/native-hash.ts';
-import type { PartitionRecord } from '../../../common/topology.ts';
-import type { PeerProtocols } from '../host/peer-protocols.ts';
-
-/** What is known of the cluster. */
-export interface Surroundings {
-  readonly options: { readonly nodeId: string };
-  records(): Iterable<PartitionRecord>;
-  readonly protocols: PeerProtocols;
-}
+import type { Host } from '../host/index.ts';
 
 interface Candidate {
   readonly partition: number;
@@ -21,12 +13,12 @@ interface Candidate {
 }
 
 /** Returns at most `copies` partitions whose leaders are on different nodes, none of them this one. `key`: user key of the store. */
-export function chooseCopies(key: Uint8Array, copies: number, around: Surroundings): number[] {
+export function chooseCopies(key: Uint8Array, copies: number, host: Host): number[] {
   const best = new Map<string, Candidate>();
-  for (const { partition, leader, established, voters } of around.records()) {
-    if (!leader || !established || leader.node === around.options.nodeId) continue;
+  for (const { partition, leader, established, voters } of host.records()) {
+    if (!leader || !established || leader.node === host.options.nodeId) continue;
     // Whoever leads there next has to understand that a copy is to be dropped.
-    if (!voters.every(({ node }) => around.protocols.speaks(node, SALT_PROTOCOL))) continue;
+    if (!voters.every(({ node }) => host.protocols.speaks(node, SALT_PROTOCOL))) continue;
     const rank = rankOf(key, partition);
     const known = best.get(leader.node);
     if (known === undefined || rank > known.rank) best.set(leader.node, { partition, rank });

@@ -3,9 +3,17 @@
  * passes them on, once. Who gets one decides by what it says, as ever; the way that it came proves nothing.
  * INVARIANT: what was passed on is not passed on again.
  */
+
 import { parseReplicaId } from '../../../common/replica-id.ts';
 import type { PartitionRecord, Replica as ReplicaName } from '../../../common/topology.ts';
 import type { PeerMessage } from '../../../wire/protocol/index.ts';
+import type { Replica } from '../replication/index.ts';
+
+/** The leader that has sent an order. */
+export interface Asker {
+  readonly replica: ReplicaName;
+  readonly epoch: number;
+}
 
 /** Of tries to reach a leader, from the third on every second one goes by another voter. */
 const DIRECT_TRIES = 2;
@@ -28,11 +36,11 @@ export function isDirect({ id, node }: ReplicaName): boolean {
   return parseReplicaId(id)?.node === node;
 }
 
-/** Returns an order as a follower passes it on to its leader; null: it is none that is passed on. */
-export function passedOrder(message: PeerMessage, leader: ReplicaName | null): PeerMessage | null {
+/** Has a follower pass an order on to its leader, if it is one that is passed on. */
+export function relayOrder({ host, currentLeader }: Replica, message: PeerMessage): void {
   const isOrder = message.body === 'copyOrder' || message.body === 'counterOrder';
-  if (!isOrder || message.relayed === true || leader === null) return null;
-  return { ...message, to: leader.id, relayed: true };
+  if (!isOrder || message.relayed === true || currentLeader === null) return;
+  host.relay(currentLeader.node, { ...message, to: currentLeader.id, relayed: true });
 }
 
 /** Returns the node to which an answer is passed on that is for a replica elsewhere; null: it is none that is passed on. */

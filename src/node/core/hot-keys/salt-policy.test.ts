@@ -4,9 +4,9 @@ import { partitionOf } from '../../../common/hash.ts';
 import type { PartitionRecord } from '../../../common/topology.ts';
 import type { ReadLevelName, Request } from '../../../wire/protocol/messages.ts';
 import { LINEARIZABLE_GET } from '../../../wire/protocol/reads.ts';
-import { HotKeyFinder } from './finder.ts';
 import { userKey } from '../state/layout.ts';
-import type { Leadership } from '../replication/leader.ts';
+import { HotKeyFinder } from './finder.ts';
+import type { HomeCopies } from './home-copies.ts';
 import { type PolicyHost, SaltPolicy } from './salt-policy.ts';
 
 const PARTITIONS = 4;
@@ -53,13 +53,13 @@ class Lab {
       takeReads: () =>
         this.salted === null ? [] : [{ ...this.salted, key: NAME, copyReads: this.copyReads }],
     };
-    const leadership = { salts } as unknown as Leadership;
+    const home = salts as unknown as HomeCopies;
     const host: PolicyHost = {
       options: { nodeId: 'n1', saltReadsPerSecond },
       hot: this.hot,
-      partitionCount: PARTITIONS,
-      leadershipOf: () => (this.leads ? leadership : null),
-      leaderships: () => (this.leads ? [leadership] : []),
+      partitionCount: () => PARTITIONS,
+      homeOf: () => (this.leads ? home : undefined),
+      homes: () => (this.leads ? [home] : []),
       recordOf: (partition) => ({ leader: { node: this.leaders[partition] } }) as unknown as PartitionRecord,
     };
     this.policy = new SaltPolicy(host);

@@ -4,12 +4,14 @@
  * hand stay; all of them are spread anew where copies have come together on one node, as leaders have moved.
  * INVARIANT: a key is salted above the bound and unsalted below a quarter of it, and for a while before either, so that it does not flap.
  */
+
+import { toLatin1 } from '../../../common/bytes.ts';
 import { partitionOf } from '../../../common/hash.ts';
 import { SALT_COPIES_MAX } from '../../../common/limits.ts';
 import type { PartitionRecord } from '../../../common/topology.ts';
+import { splitUserKey, userKey } from '../state/index.ts';
 import type { HotKeyFinder, Rates } from './finder.ts';
-import { splitUserKey, userKey } from '../state/layout.ts';
-import type { Leadership } from '../replication/leader.ts';
+import type { HomeCopies } from './home-copies.ts';
 
 /** How often it is looked, ms. */
 const LOOK_MS = 1_000;
@@ -35,9 +37,10 @@ const NEWEST = 0.3;
 export interface PolicyHost {
   readonly options: { readonly nodeId: string; readonly saltReadsPerSecond: number };
   readonly hot: HotKeyFinder;
-  readonly partitionCount: number;
-  leadershipOf(partition: number): Leadership | null;
-  leaderships(): Iterable<Leadership>;
+  partitionCount(): number;
+  /** Of a partition that is led here. */
+  homeOf(partition: number): HomeCopies | undefined;
+  homes(): Iterable<HomeCopies>;
   recordOf(partition: number): PartitionRecord | undefined;
 }
 
@@ -76,15 +79,15 @@ export class SaltPolicy {
     const before = this.#hot;
     this.#hot = new Map();
     for (const { keyspace, key, reads, writes, led } of report.keys) {
-      const partition = partitionOf(key, host.partitionCount);
-      const leadership = host.leadershipOf(partition);
+      const partition = partitionOf(key, host.partitionCount());
+      const home = host.homeOf(partition);
       const name = userKey(keyspace, key);
-      if (leadership === null || leadership.salts.setOf(name) !== null) continue;
+      if (home === undefined || home.setOf(name) !== null) continue;
       const isHot = led >= host.options.saltReadsPerSecond && reads + writes >= least;
       if (!isHot || writes * HOT_READS > led || writes > HOT_WRITES) continue;
-      const text = Buffer.from(name).toString('latin1');
+      const text = toLatin1(name);
       const since = before.get(text) ?? now;
-      if (now - since >= HOT_MS) leadership.salts.adapt(name, this.#copiesFor(led));
+      if (now - since >= HOT_MS) home.adapt(name, this.#copiesFor(led));
       else this.#hot.set(text, since);
     }
   }
@@ -98,9 +101,9 @@ export class SaltPolicy {
   #follow(now: number): void {
     const before = this.#salted;
     this.#salted = new Map();
-    for (const leadership of this.#host.leaderships()) {
-      for (const { key, partitions, automatic, copyReads } of leadership.salts.takeReads()) {
-        const text = Buffer.from(key).toString('latin1');
+    for (const home of this.#host.homes()) {
+      for (const { key, partitions, automatic, copyReads } of home.takeReads()) {
+        const text = toLatin1(key);
         const known = before.get(text) ?? { since: now, copyReads };
         known.copyReads += NEWEST * (copyReads - known.copyReads);
         this.#salted.set(text, known);
@@ -111,7 +114,7 @@ export class SaltPolicy {
         if (!isCool && !isCrowded) known.since = now;
         else if (now - known.since >= COOL_MS) {
           known.since = now;
-          leadership.salts.adapt(key, isCool ? 0 : partitions.length);
+          home.adapt(key, isCool ? 0 : partitions.length);
         }
       }
     }

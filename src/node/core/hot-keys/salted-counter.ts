@@ -1,13 +1,10 @@
 /** One salted counter as the leader of its home sees it: how far it has come with its sub-counters. */
+
+import type { RequestHandle } from '../host/index.ts';
+import type { Proposal } from '../replication/index.ts';
+import { type Command, incrementOf, keyCommands, type SubSet, splitUserKey } from '../state/index.ts';
 import type { PendingOrder } from './counter-orders.ts';
-import type { Command } from '../state/entry.ts';
-import { keyCommands } from '../state/entry.ts';
-import type { RequestHandle } from '../host/host.ts';
-import { splitUserKey } from '../state/layout.ts';
-import type { SubSet } from '../state/salt-sets.ts';
 import type { SaltReport } from './salted-key.ts';
-import { incrementOf } from '../state/sub-rows.ts';
-import type { Proposal } from '../replication/write-path.ts';
 
 /**
  * `opening`: its sub-counters are being opened; nothing is known of them, and its writes go on. `reading`: no write of it is appended, until what it
@@ -50,7 +47,15 @@ export interface SaltedCounter {
 
 /** A counter whose set is in the log, or decided. */
 export function saltedCounter(key: Uint8Array, set: SubSet, phase: CounterPhase): SaltedCounter {
-  const rest = { heldAt: 0, until: 0, isReading: false, handles: [], next: null, pendingOrders: [], notBefore: 0 };
+  const rest = {
+    heldAt: 0,
+    until: 0,
+    isReading: false,
+    handles: [],
+    next: null,
+    pendingOrders: [],
+    notBefore: 0,
+  };
   return { key: Buffer.from(key), set, phase, ...rest, finals: new Map(), isStuck: false, lookAt: 0 };
 }
 

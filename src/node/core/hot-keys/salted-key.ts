@@ -1,9 +1,9 @@
 /** One salted key as the leader of its home sees it: what is known of its copies, and what they are to become. */
+
 import type { Replica as ReplicaName } from '../../../common/topology.ts';
 import type { CopyOrderKind } from '../../../wire/protocol/index.ts';
-import type { RequestHandle } from '../host/host.ts';
-import { splitUserKey } from '../state/layout.ts';
-import type { SaltSet } from '../state/salt-sets.ts';
+import type { RequestHandle } from '../host/index.ts';
+import { type SaltSet, splitUserKey } from '../state/index.ts';
 
 /** One copy of one key. Times are on the core's clock, ms. */
 export interface Copy {
@@ -29,7 +29,7 @@ export interface Copy {
 }
 
 /** What a key's copies are to become. */
-export interface Change {
+export interface SetChange {
   readonly set: SaltSet;
   /** Who is told. */
   handles: readonly RequestHandle[];
@@ -49,7 +49,7 @@ export interface SaltedKey {
   quietUntil: number;
   /** An install is being prepared, until then at most. */
   busyUntil: number;
-  change: Change | null;
+  change: SetChange | null;
   /** Writes that wait until its copies are gone. */
   waitingWrites: number;
   /** Gets that its copies have answered, as far as they have told. */

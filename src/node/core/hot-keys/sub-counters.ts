@@ -1,26 +1,27 @@
 /**
  * The sub-counters of salted counters of other partitions that are in this one, as its leader sees them: what the leader of a counter's home
- * orders is appended to this partition's log, and answered once that is decided (salt-effects.ts). Their increments are writes of clients like
+ * orders is appended to this partition's log, and answered once that is decided (apply-salts.ts). Their increments are writes of clients like
  * all others. Orders may come late, again, or from a leader that is deposed: what is decided about a set is final, whoever has asked for it.
  */
+
 import { SALT_PROTOCOL } from '../../../common/limits.ts';
 import { narrow } from '../../../common/text.ts';
-import type { Replica as ReplicaName } from '../../../common/topology.ts';
 import type { CounterOrder } from '../../../wire/protocol/index.ts';
-import type { Command, Entry } from '../state/entry.ts';
-import { countOf } from '../state/apply.ts';
-import type { StoredValue } from '../state/layout.ts';
-import type { Leadership } from '../replication/leader.ts';
-import type { CounterSet } from '../state/salt-sets.ts';
-import { closedSubRow, openSubRow } from '../state/sub-rows.ts';
+import type { Leader, ReadIndex, Replica } from '../replication/index.ts';
+import {
+  type Command,
+  type CounterSet,
+  closedSubRow,
+  countOf,
+  type Entry,
+  type Machine,
+  openSubRow,
+  type StoredValue,
+} from '../state/index.ts';
+import type { HomeCounters } from './home-counters.ts';
+import type { Asker } from './relay.ts';
 
 type SubAction = Extract<Command, { kind: 'sub' }>['action'];
-
-/** The leader of a counter's home. */
-interface Asker {
-  readonly replica: ReplicaName;
-  readonly epoch: number;
-}
 
 interface Waiting {
   readonly action: SubAction;
@@ -43,28 +44,33 @@ const ACTIONS = {
 
 /** The sub-counters that one leadership looks after. */
 export class SubCounters {
-  readonly #leadership: Leadership;
+  readonly #machine: Machine;
+  readonly #leader: Leader;
+  readonly #readIndex: ReadIndex;
+  readonly #counters: HomeCounters;
   /** Orders whose entries are not decided yet. */
   #waiting: Waiting[] = [];
 
-  constructor(leadership: Leadership) {
-    this.#leadership = leadership;
+  constructor(replica: Replica, leader: Leader, readIndex: ReadIndex, counters: HomeCounters) {
+    this.#machine = replica.machine;
+    this.#leader = leader;
+    this.#readIndex = readIndex;
+    this.#counters = counters;
   }
 
   /** Takes an order of the leader of a counter's home. An order that is not answered is repeated. */
   onOrder(asker: Asker, order: CounterOrder): void {
-    const { serving, reads } = this.#leadership;
-    if (!serving) return;
+    if (!this.#leader.serving) return;
     const { kind } = order;
-    if (kind === 'COUNTER_ASK') reads.confirm(() => this.#answerHome(asker, order));
+    if (kind === 'COUNTER_ASK') this.#readIndex.confirm(() => this.#answerHome(asker, order));
     else if (kind === 'COUNTER_LOOK' || kind === 'COUNTER_FORGET')
-      reads.confirm(() => this.#look(asker, order, kind));
+      this.#readIndex.confirm(() => this.#look(asker, order, kind));
     else this.#look(asker, order, kind);
   }
 
   /** Here is the home of what is asked for. */
   #answerHome(asker: Asker, order: CounterOrder): void {
-    const isOfKey = this.#leadership.counters.isOfKey(order.key, order.set);
+    const isOfKey = this.#counters.isOfKey(order.key, order.set);
     this.#answer(asker, order, null, !isOfKey);
   }
 
@@ -87,22 +93,19 @@ export class SubCounters {
 
   /** Reads what is decided. The open row first: what is closed in between is found by its other row. */
   #read(order: CounterOrder, done: (rows: Rows) => void): void {
-    const { replica } = this.#leadership;
-    const { machine } = replica;
     const { key } = order;
     const counter = counterOf(order);
-    const isWanted = (): boolean => replica.leadership === this.#leadership;
-    machine.read(openSubRow(counter, key), isWanted, (error, open) => {
+    const isWanted = (): boolean => this.#leader.isCurrent;
+    this.#machine.read(openSubRow(counter, key), isWanted, (error, open) => {
       if (error !== null || !isWanted()) return;
       if (open !== null) return done({ open, closed: null });
-      machine.read(closedSubRow(counter, key), isWanted, (failure, closed) => {
+      this.#machine.read(closedSubRow(counter, key), isWanted, (failure, closed) => {
         if (failure === null && isWanted()) done({ open, closed });
       });
     });
   }
 
   #append(asker: Asker, order: CounterOrder, action: SubAction): void {
-    const { pauseTarget, host, writes } = this.#leadership;
     const isSame = (other: Waiting): boolean =>
       other.action === action && other.order.set === order.set && other.asker.epoch === asker.epoch;
     const known = this.#waiting.find(isSame);
@@ -111,12 +114,12 @@ export class SubCounters {
       known.order = order;
       return;
     }
-    if (pauseTarget !== '' || host.diskFull) return;
+    if (!this.#leader.mayAppend) return;
     // Who does not know the entry would take it for damage.
-    if (action === 'open' && this.#leadership.protocolObstacle(SALT_PROTOCOL) !== '') return;
+    if (action === 'open' && this.#leader.protocolObstacle(SALT_PROTOCOL) !== '') return;
     const salted = Buffer.from(order.key);
     const command: Command = { kind: 'sub', action, salted, counter: counterOf(order) };
-    const index = writes.append('quorum', null, command);
+    const index = this.#leader.append(command);
     this.#waiting.push({ action, index, asker, order });
   }
 
@@ -129,10 +132,9 @@ export class SubCounters {
   }
 
   #answer(asker: Asker, order: CounterOrder, row: StoredValue | null, closed: boolean): void {
-    const { host, replica, epoch } = this.#leadership;
     const value = narrow(countOf(row));
     const counterReply = { number: order.number, homeEpoch: asker.epoch, closed, value };
-    host.send(order.home, epoch, replica.meta.replica, asker.replica, { body: 'counterReply', counterReply });
+    this.#leader.send(asker.replica, { body: 'counterReply', counterReply }, order.home);
   }
 }
 

@@ -1,12 +1,11 @@
 /**
  * From entries of the log to what those who watch are told: pure, the same at every leader, so that a watch goes on at the next one where it was.
  */
+
 import { NO_BYTES } from '../../../common/bytes.ts';
 import type { Change } from '../../../wire/protocol/index.ts';
-import { shown } from '../state/answers.ts';
+import { type KeyEffect, shown, splitUserKey } from '../state/index.ts';
 import { isWithin, type KeyRange } from './key-range.ts';
-import { splitUserKey } from '../state/layout.ts';
-import type { Effect } from '../state/outcomes.ts';
 
 /** What somebody wants to be told. */
 export interface Wanted {
@@ -17,7 +16,7 @@ export interface Wanted {
 /** Returns what the entry at `version`, which has had these effects, has changed of that. */
 export function changesOf(
   version: number,
-  effects: readonly Effect[],
+  effects: readonly KeyEffect[],
   { range, keysOnly }: Wanted,
 ): Change[] {
   const changes: Change[] = [];

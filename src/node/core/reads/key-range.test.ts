@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { isWithin, rangeOf } from './key-range.ts';
 import { RECORD_MARK, userKey } from '../state/layout.ts';
+import { isWithin, rangeOf } from './key-range.ts';
 
 /** Few bytes, so that keys are equal, begin with each other, and lie at the ends. */
 const BYTES = fc

@@ -1,12 +1,11 @@
 /** Ranges of user keys (layout.ts), as scans and watches ask for them: half-open, in the order of the keys' bytes. */
+
 import { asBuffer, NO_BYTES } from '../../../common/bytes.ts';
-import { RECORD_MARK, userKey } from '../state/layout.ts';
+import type { RowRange } from '../../store.ts';
+import { RECORD_MARK, userKey } from '../state/index.ts';
 
 /** User keys with `from <= key < to`. */
-export interface KeyRange {
-  readonly from: Uint8Array;
-  readonly to: Uint8Array;
-}
+export type KeyRange = RowRange;
 
 /** What a scan or a watch says of its keys. */
 export interface AskedRange {

@@ -4,11 +4,13 @@
  * INVARIANT: a session that has seen an entry is never shown a state without it: an entry of another epoch in its place means that
  * a write which was acknowledged at `leader` is lost, and that is an error.
  */
-import { type ErrorCode, RingkeepError } from '../../../common/errors.ts';
+
+import type { ErrorCode } from '../../../common/errors.ts';
 import type { GetOperation, SessionMark } from '../../../wire/protocol/index.ts';
-import type { Freshness } from '../replication/freshness.ts';
-import type { Host, RequestHandle } from '../host/host.ts';
-import type { Replica } from '../replication/replica.ts';
+import type { Host, RequestHandle } from '../host/index.ts';
+import type { Replica } from '../replication/index.ts';
+import type { AtLeader } from './at-leader.ts';
+import type { SharedGets } from './shared-gets.ts';
 
 /** A follower that cannot answer within this sends the client elsewhere, ms; the leader goes on to the deadline. */
 const WAIT_MS = 250;
@@ -29,17 +31,23 @@ type Verdict = 'ready' | 'wait' | 'lost';
 
 /** The session and stale reads of one replica. */
 export class LocalReads {
+  readonly #gets: SharedGets;
+  readonly #atLeader: () => AtLeader | null;
   readonly #replica: Replica;
   readonly #host: Host;
-  readonly #freshness: Freshness;
   #waiting: LocalRead[] = [];
   /** No session read that waits is ready before this is decided. */
   #wakeAt = Number.POSITIVE_INFINITY;
 
-  constructor(replica: Replica, freshness: Freshness) {
-    this.#replica = replica;
+  constructor(replica: Replica, gets: SharedGets, atLeader: () => AtLeader | null) {
     this.#host = replica.host;
-    this.#freshness = freshness;
+    this.#replica = replica;
+    this.#gets = gets;
+    this.#atLeader = atLeader;
+  }
+
+  get isIdle(): boolean {
+    return this.#waiting.length === 0;
   }
 
   /** Takes a get of a client at `READ_SESSION` or `READ_STALE`. */
@@ -47,13 +55,13 @@ export class LocalReads {
     const read: LocalRead = { handle, key, get, until: this.#host.now + WAIT_MS, early: get.early };
     if (this.#end(read)) return;
     // At the leader a fresh confirmation is as fast as waiting for one, and says that nothing is missing.
-    const { leadership } = this.#replica;
-    if (leadership?.serving === true && get.level === 'READ_STALE') {
-      return leadership.reads.read(handle, () => this.#replica.gets.add(handle, key, 0, true));
+    const led = this.#atLeader();
+    if (led?.leader.serving === true && get.level === 'READ_STALE') {
+      return led.readIndex.read(handle, () => this.#gets.add(handle, key, 0, true));
     }
     // Beyond the end of its log: a deposed leader has not heard of it, but one that is confirmed has all that was ever committed.
-    if (leadership?.serving === true && get.sessionIndex > this.#replica.log.lastIndex) {
-      return leadership.reads.read(handle, () => this.#confirmed(read));
+    if (led?.leader.serving === true && get.sessionIndex > this.#replica.log.lastIndex) {
+      return led.readIndex.read(handle, () => this.#confirmed(read));
     }
     this.#wait(read);
   }
@@ -68,6 +76,7 @@ export class LocalReads {
     if (this.#waiting.length >= WAITING_MAX)
       return this.#fail(read, 'UNAVAILABLE', 'too many reads wait here');
     this.#waiting.push(read);
+    this.#replica.hasReads = true;
     this.#wakeAt = Math.min(this.#wakeAt, needs(read));
   }
 
@@ -88,7 +97,7 @@ export class LocalReads {
   tick(): void {
     if (this.#waiting.length === 0) return;
     const { now } = this.#host;
-    const mayWait = this.#replica.leadership !== null;
+    const mayWait = this.#replica.leading !== null;
     this.#waiting = this.#waiting.filter((read) => {
       if (!this.#host.isOpen(read.handle)) return false;
       if (read.handle.deadline <= now) this.#fail(read, 'DEADLINE_EXCEEDED', 'not fresh enough in time');
@@ -120,7 +129,7 @@ export class LocalReads {
     if (waits.length > 0 || sessionIndex > machine.decidedIndex) return false;
     // A session that has seen nothing would take an empty replica's word for it: one that is filled in the place of a damaged one.
     if (sessionIndex === 0 && this.#replacesVoter()) return false;
-    this.#replica.gets.add(read.handle, read.key, 0, true);
+    this.#gets.add(read.handle, read.key, 0, true);
     return true;
   }
 
@@ -131,11 +140,12 @@ export class LocalReads {
   }
 
   #judge({ index, epoch }: SessionMark): Verdict {
-    const { log, machine, leadership } = this.#replica;
+    const { log, machine } = this.#replica;
+    const leader = this.#atLeader()?.leader;
     // What is decided tells for good; where not even the state knows so old an epoch, nobody can say that the write survived.
     if (index <= machine.decidedIndex) return machine.epochs.epochAt(index) === epoch ? 'ready' : 'lost';
     // The log of an established leader has all of lower epochs that can still become committed.
-    const isSettled = leadership?.serving === true && epoch <= leadership.epoch;
+    const isSettled = leader?.serving === true && epoch <= leader.epoch;
     return isSettled && log.epochAt(index) !== epoch ? 'lost' : 'wait';
   }
 
@@ -144,27 +154,25 @@ export class LocalReads {
     const age = this.#age();
     if (age === Number.POSITIVE_INFINITY || (maxStalenessMs > 0 && age > maxStalenessMs)) return false;
     // Told as of now: what is read later is as fresh at least, but not known to be fresher.
-    this.#replica.gets.add(read.handle, read.key, age, true);
+    this.#gets.add(read.handle, read.key, age, true);
     return true;
   }
 
   /** Age of the decided state, ms. */
   #age(): number {
-    const { machine, leadership, log } = this.#replica;
-    if (leadership?.serving === true) this.#freshness.told(log.commitIndex, leadership.quorumContactAt());
-    return Math.ceil(this.#freshness.ageMs(machine.decidedIndex, this.#host.now));
+    const { machine, log, freshness } = this.#replica;
+    const leader = this.#atLeader()?.leader;
+    if (leader?.serving === true) freshness.told(log.commitIndex, leader.quorumContactAt());
+    return Math.ceil(freshness.ageMs(machine.decidedIndex, this.#host.now));
   }
 
   /** `epoch`: of the write that is lost. */
   #fail({ handle }: LocalRead, code: ErrorCode, message: string, epoch = 0): void {
-    const { partition, record } = this.#replica;
-    const leader = record?.leader?.node;
-    const details = { partition, epoch, ...(leader === undefined ? {} : { leader }) };
-    this.#host.fail(handle, new RingkeepError(code, message, 'not_applied', details));
+    this.#replica.redirect(handle, code, message, { epoch });
   }
 
   /** This replica answers nothing any more. */
-  close(): void {
+  end(): void {
     for (const read of this.#waiting) this.#fail(read, 'UNAVAILABLE', 'this replica is gone');
     this.#waiting = [];
   }

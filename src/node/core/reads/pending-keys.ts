@@ -3,9 +3,9 @@
  * appended since the last question.
  * INVARIANT: every entry above the decided index is looked at before an answer; what was truncated is forgotten.
  */
+
 import { toLatin1 } from '../../../common/bytes.ts';
-import { type Command, touchedKeys } from '../state/entry.ts';
-import { entryOf, type ReplicaLog } from '../state/log.ts';
+import { type ReplicaLog, touchedKeys } from '../state/index.ts';
 
 /** So many keys may be remembered before those that are decided are looked for and forgotten. */
 const REMEMBERED_MIN = 4_096;
@@ -39,14 +39,10 @@ export class PendingKeys {
       this.#upTo = decidedIndex;
       this.#truncations = log.truncations;
     }
-    for (let index = this.#upTo + 1; index <= log.lastIndex; index++) this.#note(index);
+    for (const { command, index } of log.entriesAbove(this.#upTo))
+      for (const key of touchedKeys(command)) this.#newest.set(toLatin1(key), index);
     this.#upTo = Math.max(this.#upTo, log.lastIndex);
     // Twice as many before the next time: then that is as much work as noting them was.
     if (isFull || isPast) this.#rememberedMax = Math.max(REMEMBERED_MIN, 2 * this.#newest.size);
-  }
-
-  #note(index: number): void {
-    const command: Command = entryOf(this.#log.at(index)!).command;
-    for (const key of touchedKeys(command)) this.#newest.set(toLatin1(key), index);
   }
 }

@@ -10,13 +10,14 @@
  * INVARIANT: only answers of a quorum of one configuration count, all given while that configuration was the last that the
  * answering replica had promised: a leader with other voters has sealed one of every such quorum before its first commit.
  */
-import { RingkeepError } from '../../../common/errors.ts';
+
 import { PROBE_BYTES_MAX, PROBE_KEYS_MAX } from '../../../common/limits.ts';
-import { quorumSize } from '../../../common/topology.ts';
+import { quorumSize, type Replica as ReplicaName } from '../../../common/topology.ts';
 import type { Probe, ProbeReply } from '../../../wire/protocol/index.ts';
-import type { Host, RequestHandle } from '../host/host.ts';
-import type { PendingKeys } from './pending-keys.ts';
-import type { Replica } from '../replication/replica.ts';
+import type { Host, RequestHandle } from '../host/index.ts';
+import type { Replica } from '../replication/index.ts';
+import { PendingKeys } from './pending-keys.ts';
+import type { SharedGets } from './shared-gets.ts';
 
 /** Rounds that may be under way at once; what arrives meanwhile waits for the next. */
 const ROUNDS_MAX = 4;
@@ -56,6 +57,7 @@ interface Rinsed {
 
 /** The quorum reads of one replica, and its answers to those of others. */
 export class QuorumReads {
+  readonly #gets: SharedGets;
   readonly #replica: Replica;
   readonly #host: Host;
   readonly #pending: PendingKeys;
@@ -66,11 +68,16 @@ export class QuorumReads {
   /** Rounds of others whose keys are being looked up, by who asked. */
   readonly #lookups = new Map<string, Set<number>>();
 
-  constructor(replica: Replica, pending: PendingKeys) {
-    this.#replica = replica;
+  constructor(replica: Replica, gets: SharedGets) {
     this.#host = replica.host;
-    this.#pending = pending;
-    this.#nextRound = replica.host.options.boot * ROUNDS_PER_BOOT + 1;
+    this.#replica = replica;
+    this.#gets = gets;
+    this.#pending = new PendingKeys(replica.log);
+    this.#nextRound = this.#host.options.boot * ROUNDS_PER_BOOT + 1;
+  }
+
+  get isIdle(): boolean {
+    return this.#waiting.length + this.#rounds.size + this.#rinsed.length === 0;
   }
 
   /** Takes a get of a client. */
@@ -78,21 +85,16 @@ export class QuorumReads {
     const read = { handle, key, newest: Number.POSITIVE_INFINITY, rinses: 0 };
     if (!this.#canAsk) return this.#fail(read, 'the voters are being changed');
     this.#waiting.push(read);
-    this.#host.touch(this.#replica.partition);
+    this.#replica.hasReads = true;
+    this.#replica.touch();
   }
 
   /** This replica is one of the voters that the record names, and none of former ones may still have to be asked. */
   get #canAsk(): boolean {
-    const { record, meta, usable } = this.#replica;
-    if (record === null || !usable || record.previousVoters.length > 0) return false;
-    const isPresent = record.configuration === meta.configuration;
-    return (
-      isPresent &&
-      this.#carries(
-        record.configuration,
-        record.voters.map(({ id }) => id),
-      )
-    );
+    const { record } = this.#replica;
+    if (record === null || record.previousVoters.length > 0) return false;
+    const voters = record.voters.map(({ id }) => id);
+    return this.#carries(record.configuration, voters);
   }
 
   /** Whether the last promise made here is for this configuration, with this replica in it. */
@@ -140,23 +142,23 @@ export class QuorumReads {
   }
 
   #ask({ round, reads, configuration, voters, granted, refused }: Round): void {
-    const { partition, meta } = this.#replica;
+    const { meta } = this.#replica;
     const probe: Probe = { round, configuration, voters, keys: reads.map(({ key }) => key) };
     for (const voter of meta.voters) {
       if (granted.has(voter.id) || refused.has(voter.id)) continue;
-      this.#host.send(partition, meta.promiseEpoch, meta.replica, voter, { body: 'probe', probe });
+      this.#replica.send(voter, meta.promiseEpoch, { body: 'probe', probe });
     }
   }
 
   /** Another voter asks. */
-  onProbe(from: { readonly id: string; readonly node: string }, probe: Probe): void {
+  onProbe(from: ReplicaName, probe: Probe): void {
     const { round, configuration, voters, keys } = probe;
-    const { partition, meta, machine, host } = this.#replica;
+    const { meta, machine } = this.#replica;
     const reply = (granted: boolean, newest: number[]): void => {
       const { log } = this.#replica;
       const commitEpoch = log.epochAt(log.commitIndex) ?? 0;
       const probeReply = { round, granted, newest, commitIndex: log.commitIndex, commitEpoch };
-      host.send(partition, meta.promiseEpoch, meta.replica, from, { body: 'probeReply', probeReply });
+      this.#replica.send(from, meta.promiseEpoch, { body: 'probeReply', probeReply });
     };
     if (!this.#carries(configuration, voters)) return reply(false, []);
     const lookups = this.#lookups.get(from.id) ?? new Set();
@@ -218,7 +220,7 @@ export class QuorumReads {
       read.newest = Math.min(read.newest, Math.max(own, round.newest[at]!));
       this.#rinsed.push({ read, since: this.#host.now });
     }
-    this.#host.touch(this.#replica.partition);
+    this.#replica.touch();
   }
 
   /** Answers the reads for which enough is decided. */
@@ -229,7 +231,7 @@ export class QuorumReads {
     this.#rinsed = before.filter(({ read }) => read.newest > decidedIndex);
     if (this.#rinsed.length === before.length) return;
     for (const { read } of before) {
-      if (read.newest <= decidedIndex) this.#replica.gets.add(read.handle, read.key);
+      if (read.newest <= decidedIndex) this.#gets.add(read.handle, read.key);
     }
   }
 
@@ -252,7 +254,7 @@ export class QuorumReads {
     if (late.length > 0) {
       this.#rinsed = this.#rinsed.filter(({ since }) => now - since < RINSE_MS);
       for (const { read } of late) this.#rinse(read);
-      this.#host.touch(this.#replica.partition);
+      this.#replica.touch();
     }
     this.#waiting = this.#waiting.filter(({ handle }) => this.#isWanted(handle));
   }
@@ -269,16 +271,12 @@ export class QuorumReads {
     if (!this.#host.isOpen(handle)) return false;
     if (handle.deadline > this.#host.now) return true;
     const message = 'no quorum of voters answered, or what they told was not decided in time';
-    const details = { partition: this.#replica.partition };
-    this.#host.fail(handle, new RingkeepError('DEADLINE_EXCEEDED', message, 'not_applied', details));
+    this.#replica.refuse(handle, 'DEADLINE_EXCEEDED', message);
     return false;
   }
 
   #fail({ handle }: QuorumRead, message: string): void {
-    const { partition, record } = this.#replica;
-    const leader = record?.leader?.node;
-    const details = { partition, retryAfterMs: 5, ...(leader === undefined ? {} : { leader }) };
-    this.#host.fail(handle, new RingkeepError('UNAVAILABLE', message, 'not_applied', details));
+    this.#replica.redirect(handle, 'UNAVAILABLE', message, { retryAfterMs: 5 });
   }
 
   #abandon(round: Round): void {

@@ -4,12 +4,13 @@
  * direct clients find it.
  * INVARIANT: bounded in number; one that nobody has used for READ_VIEW_IDLE_MS is closed, since the store keeps what it shows.
  */
+
 import { RingkeepError } from '../../../common/errors.ts';
 import { READ_VIEW_IDLE_MS, READ_VIEWS_MAX } from '../../../common/limits.ts';
 import { readViewId } from '../../../wire/protocol/index.ts';
 import type { StoreView } from '../../store.ts';
-import type { Host } from '../host/host.ts';
-import type { Replica } from '../replication/replica.ts';
+import type { Host } from '../host/index.ts';
+import type { Replica } from '../replication/index.ts';
 
 /** A replica's state as of an entry. */
 export interface StateView {

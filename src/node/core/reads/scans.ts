@@ -3,27 +3,34 @@
  * view shows them that an earlier page has opened. Salted counters are shown with their sub-counters, which are summed up for each page, at the weaker
  * level where no other is there; a read view cannot do that, and is not opened where there are some.
  */
-import { NO_BYTES, toLatin1 } from '../../../common/bytes.ts';
+
+import { NO_BYTES } from '../../../common/bytes.ts';
 import type { DiskError } from '../../../common/disk/disk.ts';
 import { RingkeepError } from '../../../common/errors.ts';
 import { SCAN_BYTES_MAX, SCAN_ROWS_MAX } from '../../../common/limits.ts';
 import type { Request, Row, Rows, ScanOperation } from '../../../wire/protocol/index.ts';
-import type { Page } from '../../store.ts';
-import { damagedRead, failedRead, shown } from '../state/answers.ts';
-import type { Host, RequestHandle } from '../host/host.ts';
-import { type KeyRange, rangeOf } from './key-range.ts';
+import { keyAfter, type Page } from '../../store.ts';
+import type { Host, RequestHandle } from '../host/index.ts';
+import type { Replica } from '../replication/index.ts';
 import {
   DamagedRowError,
+  damagedRead,
   decodeValue,
-  relativeKey,
+  failedRead,
+  hasLostKeys,
+  isSubSet,
+  lostRefusal,
+  rowKey,
+  type SaltSets,
   type StoredValue,
+  shown,
   splitUserKey,
   storeKey,
   TABLE_VALUES,
   userKey,
-} from '../state/layout.ts';
-import type { Leadership } from '../replication/leader.ts';
-import { hasLostKeys, lostRefusal } from '../state/lost-keys.ts';
+} from '../state/index.ts';
+import type { AtLeader, SaltedReads } from './at-leader.ts';
+import { type KeyRange, rangeOf } from './key-range.ts';
 import type { ReadViews, StateView } from './read-views.ts';
 
 /** Bytes of a scan's page. */
@@ -32,18 +39,23 @@ export function pageBytes(asked: number): number {
 }
 
 /** Answers one page: as linearizable as a get. */
-export function scan(leadership: Leadership, handle: RequestHandle, request: Request): void {
-  const { replica, host } = leadership;
-  const { partition, machine } = replica;
+export function scan(
+  replica: Replica,
+  led: AtLeader,
+  views: ReadViews,
+  handle: RequestHandle,
+  request: Request,
+): void {
+  const { host, partition, machine } = replica;
   const { keyspace } = request;
   const { revision } = machine.salts;
   const keeps = request.scan!.viewUse === 'VIEW_OPEN';
-  const refusal = keeps ? refusalOfView(leadership, keyspace) : null;
+  const refusal = keeps ? refusalOfView(replica, views, keyspace) : null;
   if (refusal !== null) return host.fail(handle, refusal);
   machine.openView(false, (error, mark, view) => {
     const drop = (): void => {
       if (view !== undefined) host.store({ kind: 'closeView', view });
-      if (keeps) host.views.release();
+      if (keeps) views.release();
     };
     if (error !== null || view === undefined) {
       drop();
@@ -54,35 +66,31 @@ export function scan(leadership: Leadership, handle: RequestHandle, request: Req
       if (!keeps || rows === null) drop();
       if (rows === null) return host.fail(handle, failure ?? damagedRead(partition));
       const done = (): void => {
-        if (keeps && host.isOpen(handle)) rows.view = host.views.keep(state);
+        if (keeps && host.isOpen(handle)) rows.view = views.keep(state);
         else if (keeps) drop();
         host.reply(handle, { result: 'rows', rows });
       };
       const again = (): void => {
         if (keeps) drop();
-        if (replica.leadership !== leadership) host.fail(handle, deposed(partition));
-        else if (host.isOpen(handle)) scan(leadership, handle, request);
+        if (!led.leader.isCurrent) replica.refuse(handle, 'NOT_LEADER', 'deposed');
+        else if (host.isOpen(handle)) scan(replica, led, views, handle, request);
       };
       // The view may show a part of what has been salted or unsalted since.
       if (machine.salts.revision !== revision) again();
       else if (keeps || request.scan!.content === 'SCAN_KEYS') done();
-      else sumUp(leadership, handle, rows.rows, done, again);
+      else sumUp(replica.machine.salts, led.salting, handle, rows.rows, done, again);
     });
   });
 }
 
-function deposed(partition: number): RingkeepError {
-  return new RingkeepError('NOT_LEADER', 'deposed', 'not_applied', { partition });
-}
-
 /** Takes a place for a read view of a keyspace, or returns why there can be none. */
-function refusalOfView({ host, replica }: Leadership, keyspace: string): RingkeepError | null {
+function refusalOfView(replica: Replica, views: ReadViews, keyspace: string): RingkeepError | null {
   const { machine, partition } = replica;
   const isSalted = [...machine.salts.all()].some(
     ([name, { counter }]) =>
       counter !== null && splitUserKey(Buffer.from(name, 'latin1')).keyspace === keyspace,
   );
-  if (!isSalted) return host.views.reserve(partition);
+  if (!isSalted) return views.reserve(partition);
   const text =
     'the keyspace has salted counters in this partition, which no read view can show; unsalt them before';
   return new RingkeepError('COUNTER_SALTED', text, 'not_applied', { partition });
@@ -138,8 +146,8 @@ function readPage(
       return done(null, null);
     }
     const last = page.rows[page.rows.length - 1];
-    const lastKey = last === undefined ? NO_BYTES : relativeKey(last.key).subarray(1);
-    const next = reverse ? lastKey : Buffer.concat([lastKey, Buffer.of(0)]);
+    const lastKey = last === undefined ? NO_BYTES : rowKey(last.key);
+    const next = reverse ? lastKey : keyAfter(lastKey);
     const cursor = page.more ? next : NO_BYTES;
     const passed = !page.more ? { from, to } : reverse ? { from: next, to } : { from, to: next };
     if (hasLostKeys(replica.meta, passed)) return done(lostRefusal(partition), null);
@@ -161,38 +169,29 @@ function readPage(
 
 /** Has salted counters in a page show what they have come to; `again`: they have changed meanwhile. */
 function sumUp(
-  { replica, host, counters }: Leadership,
+  salts: SaltSets,
+  salting: SaltedReads,
   handle: RequestHandle,
   rows: Row[],
   done: () => void,
   again: () => void,
 ): void {
-  const { salts } = replica.machine;
-  const salted = salts.size === 0 ? [] : [...salts.all()].filter(([, { counter }]) => counter !== null);
-  const names = new Map(salted);
+  if (![...salts.all()].some(([, set]) => isSubSet(set))) return done();
   let missing = 1;
   let isStale = false;
   const ended = (): void => {
     missing--;
     if (missing === 0) (isStale ? again : done)();
   };
-  for (const [at, row] of names.size === 0 ? [] : rows.entries()) {
+  for (const [at, row] of rows.entries()) {
     const key = userKey(row.keyspace, row.key);
-    const set = names.has(toLatin1(key)) ? salts.subSetOf(key) : null;
+    const set = salts.subSetOf(key);
     if (set === null) continue;
     missing++;
-    counters.sums.add(key, set, true, {
-      deadline: handle.deadline,
-      isWanted: () => host.isOpen(handle),
-      answer: ({ value, codec, version }) => {
-        rows[at] = { ...row, value, codec, version };
-        ended();
-      },
-      again: () => {
-        isStale = true;
-        ended();
-      },
-      fail: (error) => host.fail(handle, error),
+    salting.sum(handle, key, set, true, (sum) => {
+      if (sum === null) isStale = true;
+      else rows[at] = { ...row, value: sum.value, codec: sum.codec, version: sum.version };
+      ended();
     });
   }
   ended();
@@ -202,7 +201,7 @@ function sumUp(
 function pageRows({ rows }: Page, withValues: boolean): Row[] | null {
   const page: Row[] = [];
   for (const { key, value } of rows) {
-    const row = relativeKey(key).subarray(1);
+    const row = rowKey(key);
     let stored: StoredValue;
     try {
       stored = decodeValue(row, value);

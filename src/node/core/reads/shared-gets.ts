@@ -3,14 +3,12 @@
  * is asked for many times in the same round of confirmations.
  * INVARIANT: a get never joins a read that the store may have begun: a write that was decided since would be missing.
  */
-import { NO_BYTES, toLatin1 } from '../../../common/bytes.ts';
-import { RingkeepError } from '../../../common/errors.ts';
-import type { Value } from '../../../wire/protocol/index.ts';
-import { failedRead, shown } from '../state/answers.ts';
-import type { RequestHandle } from '../host/host.ts';
-import type { StoredValue } from '../state/layout.ts';
-import type { Replica } from '../replication/replica.ts';
-import type { SubSet } from '../state/salt-sets.ts';
+
+import { toLatin1 } from '../../../common/bytes.ts';
+import type { RequestHandle } from '../host/index.ts';
+import type { Replica } from '../replication/index.ts';
+import { answerOf, failedRead, type SubSet } from '../state/index.ts';
+import type { AtLeader } from './at-leader.ts';
 
 interface Waiting {
   readonly handle: RequestHandle;
@@ -25,23 +23,21 @@ interface Group {
   readonly all: Waiting[];
 }
 
-const ABSENT = {
-  found: false,
-  value: NO_BYTES,
-  codec: 0,
-  version: 0,
-  epoch: 0,
-  expiresAt: 0,
-  stalenessMs: 0,
-};
-
 /** The gets of one replica. */
 export class SharedGets {
+  readonly #atLeader: () => AtLeader | null;
+  readonly #counts: { sharedReads: number };
   readonly #replica: Replica;
   #groups = new Map<string, Group>();
 
-  constructor(replica: Replica) {
+  constructor(replica: Replica, atLeader: () => AtLeader | null, counts: { sharedReads: number }) {
     this.#replica = replica;
+    this.#atLeader = atLeader;
+    this.#counts = counts;
+  }
+
+  get isIdle(): boolean {
+    return this.#groups.size === 0;
   }
 
   /** Takes a get: the state of now is new enough for it. `weak`: it need not be linearizable. */
@@ -50,7 +46,8 @@ export class SharedGets {
     const group = this.#groups.get(text);
     if (group === undefined) this.#groups.set(text, { key, all: [{ handle, stalenessMs, weak }] });
     else group.all.push({ handle, stalenessMs, weak });
-    this.#replica.host.touch(this.#replica.partition);
+    this.#replica.hasReads = true;
+    this.#replica.touch();
   }
 
   /** Reads each key once. */
@@ -64,9 +61,12 @@ export class SharedGets {
   #read({ key, all }: Group): void {
     const { host, partition, machine } = this.#replica;
     const set = machine.salts.subSetOf(key);
-    if (set !== null) return this.#sum(key, set, all);
+    if (set !== null) {
+      for (const waiting of all) this.#sum(key, set, waiting);
+      return;
+    }
     const { revision } = machine.salts;
-    host.hot.sharedReads += all.length - 1;
+    this.#counts.sharedReads += all.length - 1;
     const wanted = (): boolean => all.some(({ handle }) => host.isOpen(handle));
     machine.read(key, wanted, (error, stored) => {
       if (error !== null) {
@@ -76,8 +76,8 @@ export class SharedGets {
       // What was read may be a part of a counter that was salted meanwhile, or of one that is not any more.
       if (machine.salts.revision !== revision) return this.#again(key, all);
       // What was read is as new as when it was asked for, perhaps newer, and not newer than what is decided by now.
-      const found = this.valueOf(stored, machine.decidedIndex);
-      found.salts = this.#replica.leadership?.salts.of(key) ?? null;
+      const found = answerOf(stored, partition, machine.decidedIndex);
+      found.salts = this.#atLeader()?.salting.copiesOf(key) ?? null;
       for (const { handle, stalenessMs } of all)
         host.reply(handle, { result: 'value', value: stalenessMs === 0 ? found : { ...found, stalenessMs } });
     });
@@ -88,39 +88,15 @@ export class SharedGets {
   }
 
   /** Has the leader sum a salted counter up; a follower does not hear of all that sums have to show. */
-  #sum(key: Uint8Array, set: SubSet, all: readonly Waiting[]): void {
-    const { host, leadership, partition, record } = this.#replica;
-    if (leadership === null) {
-      const leader = record?.leader?.node;
-      const details = { partition, ...(leader === undefined ? {} : { leader }) };
-      const error = new RingkeepError(
-        'UNAVAILABLE',
-        'a salted counter is read at its leader',
-        'not_applied',
-        details,
-      );
-      for (const { handle } of all) host.fail(handle, error);
-      return;
-    }
-    for (const waiting of all) {
-      const { handle, stalenessMs, weak } = waiting;
-      leadership.counters.sums.add(key, set, weak, {
-        deadline: handle.deadline,
-        isWanted: () => host.isOpen(handle),
-        answer: (value) => host.reply(handle, { result: 'value', value: { ...value, stalenessMs } }),
-        again: () => this.#again(key, [waiting]),
-        fail: (error) => host.fail(handle, error),
-      });
-    }
-  }
-
-  /** What a reader is shown who is known to see everything up to `seenIndex`. */
-  valueOf(stored: StoredValue | null, seenIndex: number): Value {
-    const { partition } = this.#replica;
-    if (stored === null) return { ...ABSENT, partition, seenIndex };
-    const { version, epoch, expiresAt } = stored;
-    const { value, codec } = shown(stored);
-    return { found: true, value, codec, version, epoch, partition, expiresAt, seenIndex, stalenessMs: 0 };
+  #sum(key: Uint8Array, set: SubSet, waiting: Waiting): void {
+    const { handle, stalenessMs, weak } = waiting;
+    const led = this.#atLeader();
+    if (led === null)
+      return this.#replica.redirect(handle, 'UNAVAILABLE', 'a salted counter is read at its leader');
+    led.salting.sum(handle, key, set, weak, (sum) => {
+      if (sum === null) this.#again(key, [waiting]);
+      else this.#replica.host.reply(handle, { result: 'value', value: { ...sum, stalenessMs } });
+    });
   }
 
   /** This replica answers nothing any more. */

@@ -2,6 +2,7 @@
  * What all watches of a node share: how many wait for news, and whose turn it is to read the log from the disk.
  * INVARIANT: at most WATCH_READS_MAX read at a time, in the order in which they asked; who has read a part of it asks again, behind the others.
  */
+
 import { assert } from '../../../common/errors.ts';
 import { WATCH_READS_MAX, WATCHES_WAITING_MAX } from '../../../common/limits.ts';
 

@@ -6,21 +6,33 @@
  * INVARIANT: an answer ends further on than its question began, unless the log ends there.
  * INVARIANT: those who wait are bounded over the node, and those who read the WAL (watch-load.ts); more are answered early, or wait for their turn.
  */
+
 import { DiskError } from '../../../common/disk/disk.ts';
-import { RingkeepError } from '../../../common/errors.ts';
 import { SCAN_BYTES_MAX, WATCH_WAIT_MS_MAX } from '../../../common/limits.ts';
 import type { Change, Request } from '../../../wire/protocol/index.ts';
-import type { StoreRow, StoreView } from '../../store.ts';
+import { keyAfter, type StoreRow, type StoreView } from '../../store.ts';
 import type { WalEntry } from '../../wal/types.ts';
-import { damagedRead, failedRead } from '../state/answers.ts';
+import type { Host, RequestHandle } from '../host/index.ts';
+import type { Leader, Replica } from '../replication/index.ts';
+import {
+  DamagedRowError,
+  damagedRead,
+  decodeEntry,
+  effectsOf,
+  entryOf,
+  failedRead,
+  type KeyEffect,
+  type LogItem,
+  type Machine,
+  openRow,
+  outcomeRow,
+  rowKey,
+  TABLE_OUTCOMES,
+} from '../state/index.ts';
 import { changesOf, type Wanted } from './changes.ts';
-import { decodeEntry } from '../state/entry.ts';
-import type { RequestHandle } from '../host/host.ts';
 import { rangeOf } from './key-range.ts';
-import { DamagedRowError, openRow, relativeKey, storeKey, TABLE_OUTCOMES } from '../state/layout.ts';
-import type { Leadership } from '../replication/leader.ts';
-import { entryOf, type LogItem } from '../state/log.ts';
-import { type Effect, effectsOf, outcomeRow } from '../state/outcomes.ts';
+import { pageBytes } from './scans.ts';
+import type { WatchLoad } from './watch-load.ts';
 
 /** Entries that are looked at from memory in one go; more are read from the WAL, which lets others have their turn. */
 const ENTRIES_AT_ONCE = 1_024;
@@ -45,32 +57,41 @@ interface Watcher extends Wanted {
 
 /** The watchers of one leadership. */
 export class Watches {
-  readonly #leadership: Leadership;
+  readonly #host: Host;
+  readonly #machine: Machine;
+  readonly #replica: Replica;
+  readonly #leader: Leader;
+  readonly #load: WatchLoad;
   readonly #waiting = new Set<Watcher>();
-  /** Everybody who waits has been told of what was decided up to here. */
-  #told = 0;
   /** What entries have done, while all who wait are told of them. */
-  readonly #effects = new Map<number, readonly Effect[]>();
+  readonly #effects = new Map<number, readonly KeyEffect[]>();
 
-  constructor(leadership: Leadership) {
-    this.#leadership = leadership;
+  constructor(replica: Replica, leader: Leader, load: WatchLoad) {
+    this.#host = replica.host;
+    this.#machine = replica.machine;
+    this.#replica = replica;
+    this.#leader = leader;
+    this.#load = load;
+  }
+
+  get isIdle(): boolean {
+    return this.#waiting.size === 0;
   }
 
   /** Takes a watch whose read point is decided: it is answered now, or later. */
   take(handle: RequestHandle, { watch, keyspace }: Request): void {
-    const { replica, host } = this.#leadership;
     const { after, now, keysOnly, bytesMax, waitMs } = watch!;
-    const decided = replica.machine.decidedIndex;
-    if (now) return host.reply(handle, { result: 'changes', changes: { changes: [], index: decided } });
+    const decided = this.#machine.decidedIndex;
+    if (now) return this.#host.reply(handle, { result: 'changes', changes: { changes: [], index: decided } });
     if (after > decided)
-      return this.#fail(handle, 'INVALID_ARGUMENT', `the log ends at ${decided}, before ${after}`);
-    const patience = host.watches.hasRoom ? Math.min(waitMs, WATCH_WAIT_MS_MAX) : 0;
+      return this.#replica.refuse(handle, 'INVALID_ARGUMENT', `the log ends at ${decided}, before ${after}`);
+    const patience = this.#load.hasRoom ? Math.min(waitMs, WATCH_WAIT_MS_MAX) : 0;
     const watcher: Watcher = {
       handle,
       range: rangeOf(keyspace, watch!),
       keysOnly,
-      bytesMax: Math.min(Math.max(bytesMax, 1), SCAN_BYTES_MAX),
-      until: Math.min(host.now + patience, handle.deadline - LAST_WORDS_MS),
+      bytesMax: pageBytes(bytesMax),
+      until: Math.min(this.#host.now + patience, handle.deadline - LAST_WORDS_MS),
       after,
       readIndex: decided,
       at: after,
@@ -79,55 +100,48 @@ export class Watches {
       reading: false,
     };
     this.#waiting.add(watcher);
-    host.watches.waiting++;
+    this.#replica.hasReads = true;
+    this.#load.waiting++;
     this.#serve(watcher);
   }
 
   /** Tells what has been decided. */
-  flush(): void {
-    const { decidedIndex } = this.#leadership.replica.machine;
-    if (this.#told === decidedIndex) return;
-    this.#told = decidedIndex;
-    this.#serveAll();
-  }
-
-  #serveAll(): void {
+  serve(): void {
     for (const watcher of this.#waiting) if (!watcher.reading) this.#serve(watcher);
     this.#effects.clear();
   }
 
   /** Ends those whose patience is over, and those who have gone. */
   tick(): void {
-    if (this.#waiting.size === 0) return;
+    if (this.isIdle && this.#effects.size === 0) return;
     // Nobody else could lead while they wait, and the process could not end.
-    if (this.#leadership.pauseTarget !== '') this.end();
-    else this.#serveAll();
+    if (this.#leader.isPaused) this.end();
+    else this.serve();
   }
 
   /** Nothing is told any more. */
   end(): void {
-    for (const { handle } of this.#waiting) this.#fail(handle, 'NOT_LEADER', 'the leadership ends');
-    this.#leadership.host.watches.waiting -= this.#waiting.size;
+    for (const { handle } of this.#waiting) this.#replica.refuse(handle, 'NOT_LEADER', 'the leadership ends');
+    this.#load.waiting -= this.#waiting.size;
     this.#waiting.clear();
   }
 
   #serve(watcher: Watcher): void {
-    const { host, replica } = this.#leadership;
-    if (!host.isOpen(watcher.handle)) return this.#leave(watcher);
-    const { decidedIndex, outcomes } = replica.machine;
+    if (!this.#host.isOpen(watcher.handle)) return this.#leave(watcher);
+    const { decidedIndex, outcomes } = this.#machine;
     if (watcher.at < outcomes.since) return this.#tooOld(watcher);
-    const inMemory = Math.max(replica.log.firstInMemory, outcomes.forgotten + 1);
+    const inMemory = Math.max(this.#replica.log.firstInMemory, outcomes.forgotten + 1);
     const isNear = watcher.at + 1 >= inMemory && decidedIndex - watcher.at <= ENTRIES_AT_ONCE;
     if (watcher.changes.length === 0 && isNear && !this.#look(watcher, decidedIndex)) return;
     // Also in the middle of the log: the next question goes on there. It must not begin where this one did, or it would never get further.
     const hasMoved = watcher.at > watcher.after || watcher.at === decidedIndex;
-    if (watcher.changes.length > 0 || (host.now >= watcher.until && hasMoved)) this.#answer(watcher);
+    if (watcher.changes.length > 0 || (this.#host.now >= watcher.until && hasMoved)) this.#answer(watcher);
     else if (watcher.at < decidedIndex) this.#readOn(watcher);
   }
 
   /** Looks at entries in memory up to `last`; false: it has ended with that. */
   #look(watcher: Watcher, last: number): boolean {
-    const { log } = this.#leadership.replica;
+    const { log } = this.#replica;
     while (watcher.at < last && watcher.bytes < watcher.bytesMax) {
       const item = log.at(watcher.at + 1)!;
       if (!this.#add(watcher, item.index, () => this.#effectsAt(item))) return false;
@@ -136,10 +150,10 @@ export class Watches {
   }
 
   /** What an entry in memory has done, looked up once for all who are told of it. */
-  #effectsAt(item: LogItem): readonly Effect[] {
+  #effectsAt(item: LogItem): readonly KeyEffect[] {
     const known = this.#effects.get(item.index);
     if (known !== undefined) return known;
-    const effects = effectsOf(entryOf(item), this.#leadership.replica.machine.outcomes.of(item.index));
+    const effects = effectsOf(entryOf(item), this.#machine.outcomes.of(item.index));
     // The encoded form is the smaller one.
     item.entry = null;
     this.#effects.set(item.index, effects);
@@ -147,7 +161,7 @@ export class Watches {
   }
 
   /** Adds what an entry has changed of what is watched; false: it cannot be told, and the watch has ended. */
-  #add(watcher: Watcher, index: number, effects: () => readonly Effect[]): boolean {
+  #add(watcher: Watcher, index: number, effects: () => readonly KeyEffect[]): boolean {
     try {
       for (const change of changesOf(index, effects(), watcher)) {
         watcher.changes.push(change);
@@ -166,29 +180,23 @@ export class Watches {
     const { changes, at: index, readIndex } = watcher;
     this.#leave(watcher);
     const told = { changes, index, more: index < readIndex };
-    this.#leadership.host.reply(watcher.handle, { result: 'changes', changes: told });
+    this.#host.reply(watcher.handle, { result: 'changes', changes: told });
   }
 
   #leave(watcher: Watcher): void {
-    if (this.#waiting.delete(watcher)) this.#leadership.host.watches.waiting--;
+    if (this.#waiting.delete(watcher)) this.#load.waiting--;
   }
 
   #tooOld(watcher: Watcher): void {
     this.#leave(watcher);
     const text = `the log does not reach back to entry ${watcher.at + 1} any more`;
-    this.#fail(watcher.handle, 'TOO_OLD', text);
+    this.#replica.refuse(watcher.handle, 'TOO_OLD', text);
   }
 
   #damaged(watcher: Watcher, reason: string): void {
-    const { host, replica } = this.#leadership;
     this.#leave(watcher);
-    host.fail(watcher.handle, damagedRead(replica.partition));
-    replica.markDamaged(`an outcome: ${reason}`);
-  }
-
-  #fail(handle: RequestHandle, code: 'NOT_LEADER' | 'TOO_OLD' | 'INVALID_ARGUMENT', text: string): void {
-    const details = { partition: this.#leadership.replica.partition };
-    this.#leadership.host.fail(handle, new RingkeepError(code, text, 'not_applied', details));
+    this.#host.fail(watcher.handle, damagedRead(this.#replica.partition));
+    this.#replica.markDamaged(`an outcome: ${reason}`);
   }
 
   // ---------------------------------------------------------------- further back
@@ -196,7 +204,7 @@ export class Watches {
   /** Reads the next entries from the WAL, when it is its turn. */
   #readOn(watcher: Watcher): void {
     watcher.reading = true;
-    this.#leadership.host.watches.turn(() => {
+    this.#load.turn(() => {
       if (!this.#waiting.has(watcher)) return false;
       this.#read(watcher);
       return true;
@@ -204,10 +212,9 @@ export class Watches {
   }
 
   #read(watcher: Watcher): void {
-    const { host, replica } = this.#leadership;
-    const { appendEntriesMax, appendBytesTarget } = host.options;
-    host.readWal({
-      partition: replica.partition,
+    const { appendEntriesMax, appendBytesTarget } = this.#host.options;
+    this.#host.readWal({
+      partition: this.#replica.partition,
       from: watcher.at + 1,
       countMax: appendEntriesMax,
       bytesMax: appendBytesTarget,
@@ -218,7 +225,7 @@ export class Watches {
           this.#hasRead(watcher);
           return this.#tooOld(watcher);
         }
-        const { decidedIndex } = replica.machine;
+        const { decidedIndex } = this.#machine;
         this.#readOutcomes(
           watcher,
           result.entries.filter(({ index }) => index <= decidedIndex),
@@ -229,38 +236,34 @@ export class Watches {
 
   #hasRead(watcher: Watcher): void {
     watcher.reading = false;
-    this.#leadership.host.watches.done();
+    this.#load.done();
   }
 
   #readFailed(watcher: Watcher, error: DiskError | null): void {
-    const { host, replica } = this.#leadership;
     this.#hasRead(watcher);
     this.#leave(watcher);
-    host.fail(watcher.handle, failedRead(replica.partition, error));
-    if (error !== null) replica.readFailed('what is watched', error);
+    this.#host.fail(watcher.handle, failedRead(this.#replica.partition, error));
+    if (error !== null) this.#replica.readFailed('what is watched', error);
   }
 
   /** Reads the outcomes of entries from the WAL: from the store, and what that has not finished from memory. */
   #readOutcomes(watcher: Watcher, entries: readonly WalEntry[]): void {
-    const { host, replica } = this.#leadership;
-    const { machine, partition } = replica;
     const [first, last] = [entries[0], entries[entries.length - 1]];
     if (first === undefined || last === undefined) return this.#took(watcher, [], new Map());
     const rows = new Map<number, Uint8Array>();
     for (const { index } of entries) {
-      const row = machine.outcomes.of(index);
+      const row = this.#machine.outcomes.of(index);
       if (row !== null) rows.set(index, row);
     }
-    if (first.index > machine.outcomes.forgotten) return this.#took(watcher, entries, rows);
-    const keyOf = (index: number) =>
-      storeKey(partition, machine.generation, TABLE_OUTCOMES, outcomeRow(index));
+    if (first.index > this.#machine.outcomes.forgotten) return this.#took(watcher, entries, rows);
+    const keyOf = (index: number) => this.#machine.keyOf(TABLE_OUTCOMES, outcomeRow(index));
     const to = keyOf(last.index + 1);
-    host.store({
+    this.#host.store({
       kind: 'openView',
       done: (error, view) => {
         if (error !== null || view === undefined) return this.#readFailed(watcher, error);
         this.#readRows({ view, from: keyOf(first.index), to }, rows, (failure) => {
-          host.store({ kind: 'closeView', view });
+          this.#host.store({ kind: 'closeView', view });
           if (failure !== null) this.#readFailed(watcher, failure);
           else this.#took(watcher, entries, rows);
         });
@@ -273,7 +276,7 @@ export class Watches {
     into: Map<number, Uint8Array>,
     done: (error: DiskError | null) => void,
   ): void {
-    this.#leadership.host.store({
+    this.#host.store({
       kind: 'readView',
       ...range,
       bytesMax: SCAN_BYTES_MAX,
@@ -288,7 +291,7 @@ export class Watches {
           return done(new DiskError('EIO', failure.message));
         }
         if (!page.more || last === undefined) return done(null);
-        this.#readRows({ ...range, from: Buffer.concat([last.key, Buffer.of(0)]) }, into, done);
+        this.#readRows({ ...range, from: keyAfter(last.key) }, into, done);
       },
     });
   }
@@ -297,7 +300,7 @@ export class Watches {
     this.#hasRead(watcher);
     if (!this.#waiting.has(watcher)) return;
     // Their outcomes may have gone with the head of the log before they were read.
-    if (watcher.at < this.#leadership.replica.machine.outcomes.since) return this.#tooOld(watcher);
+    if (watcher.at < this.#machine.outcomes.since) return this.#tooOld(watcher);
     for (const { index, payload } of entries) {
       if (watcher.bytes >= watcher.bytesMax) break;
       if (!this.#add(watcher, index, () => effectsOf(decodeEntry(payload), rows.get(index) ?? null))) return;
@@ -308,6 +311,6 @@ export class Watches {
 
 /** Index and outcome of a row of the store. Throws `DamagedRowError`. */
 function opened({ key, value }: StoreRow): [number, Uint8Array] {
-  const row = Buffer.from(relativeKey(key).subarray(1));
+  const row = Buffer.from(rowKey(key));
   return [Number(row.readBigUInt64BE(0)), openRow(row, value)];
 }

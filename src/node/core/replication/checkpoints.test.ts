@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
+import type { StoreEffect } from '../state/store-queue.ts';
 import { Checkpoints } from './checkpoints.ts';
-import type { StoreEffect } from '../host/effects.ts';
 
 /** A node without replicas: its checkpoints are nothing but a sync and a cut. */
 function nodeWithWal(checkpointBytes: number) {
@@ -8,13 +8,15 @@ function nodeWithWal(checkpointBytes: number) {
   let bytes = 0;
   const host = {
     options: { checkpointBytes },
-    replicas: { byPartition: new Map() },
     store: (effect: StoreEffect) => {
       if (effect.kind === 'sync') effect.done(null);
     },
     dropWalBelow: () => cuts.push(bytes),
   };
-  const checkpoints = new Checkpoints(host as unknown as ConstructorParameters<typeof Checkpoints>[0]);
+  const checkpoints = new Checkpoints(
+    host as unknown as ConstructorParameters<typeof Checkpoints>[0],
+    new Map(),
+  );
   return {
     cuts,
     grow(to: number): void {

@@ -4,14 +4,12 @@
  * The tables are handed over a few per tick: encoding all of them at once would hold up heartbeats.
  * INVARIANT: the WAL keeps every entry above a partition's stored deduplication table, as of the last finished sync.
  */
-import type { NodeCoreOptions } from '../host/options.ts';
-import type { Host } from '../host/host.ts';
-import type { Machine } from '../state/machine.ts';
-import type { ReplicaSet } from '../replica-set.ts';
 
-interface CheckpointHost extends Host {
-  readonly options: NodeCoreOptions;
-  readonly replicas: ReplicaSet;
+import type { Host } from '../host/index.ts';
+import type { Machine } from '../state/index.ts';
+import type { Replica } from './replica.ts';
+
+interface CheckpointHost extends Pick<Host, 'options' | 'store'> {
   dropWalBelow(floors: Map<number, number>): void;
 }
 
@@ -26,6 +24,7 @@ interface Handed {
 /** Decides when to checkpoint; one at a time. */
 export class Checkpoints {
   readonly #host: CheckpointHost;
+  readonly #replicas: ReadonlyMap<number, Replica>;
   #bytes = 0;
   #bytesAtLast: number | null = null;
   /** The first entry that the WAL still has of a partition. */
@@ -36,7 +35,8 @@ export class Checkpoints {
   /** Partitions whose turn is still to come. */
   #toHand: number[] = [];
 
-  constructor(host: CheckpointHost) {
+  constructor(host: CheckpointHost, replicas: ReadonlyMap<number, Replica>) {
+    this.#replicas = replicas;
     this.#host = host;
   }
 
@@ -54,11 +54,10 @@ export class Checkpoints {
 
   tick(): void {
     if (this.#running || this.#bytesAtLast === null) return;
-    const { replicas, options } = this.#host;
     if (this.#handed === null) {
-      if (this.#bytes - this.#bytesAtLast < options.checkpointBytes) return;
+      if (this.#bytes - this.#bytesAtLast < this.#host.options.checkpointBytes) return;
       this.#handed = new Map();
-      this.#toHand = [...replicas.byPartition.keys()];
+      this.#toHand = [...this.#replicas.keys()];
     }
     const handed = this.#handed;
     if (this.#toHand.length > 0) return this.#handOver(handed);
@@ -80,7 +79,7 @@ export class Checkpoints {
     for (let requests = 0; requests < REQUESTS_PER_TICK; ) {
       const partition = this.#toHand.pop();
       if (partition === undefined) return;
-      const replica = this.#host.replicas.byPartition.get(partition);
+      const replica = this.#replicas.get(partition);
       if (replica === undefined || !replica.usable) continue;
       const { machine } = replica;
       machine.checkpoint(this.#firstIndex(partition));
@@ -90,7 +89,7 @@ export class Checkpoints {
   }
 
   #isCurrent(partition: number, machine: Machine): boolean {
-    const replica = this.#host.replicas.byPartition.get(partition);
+    const replica = this.#replicas.get(partition);
     return replica?.usable === true && replica.machine === machine;
   }
 
@@ -98,7 +97,7 @@ export class Checkpoints {
     this.#running = false;
     this.#bytesAtLast = this.#bytes;
     const floors = new Map<number, number>();
-    for (const [partition, { usable }] of this.#host.replicas.byPartition) {
+    for (const [partition, { usable }] of this.#replicas) {
       // A damaged one never uses its log again; kept for it, the WAL could only grow until it is replaced.
       if (!usable) continue;
       const table = handed.get(partition);

@@ -1,23 +1,38 @@
 /**
- * The follower's half of replication: checks an append against its own log, truncates on conflict, acknowledges what it
- * has verified to match *this* leader's log and what is durable here, whichever is less.
- * INVARIANT: nothing at or below the commit index is touched; an acknowledgement leaves only while its epoch is the
+ * The follower's half of replication: promises epochs when the controller asks for a seal, checks an append against its own log,
+ * truncates on conflict, takes snapshots, and acknowledges what it has verified to match *this* leader's log and what is durable here,
+ * whichever is less. Elections are not its business: the controller reserves epochs.
+ * The rules are those of DESIGN.md section 5; do not simplify one without a simulation to show for it.
+ * INVARIANT: nothing at or below the commit index is touched; an acknowledgement or confirmation leaves only while its epoch is the
  * promised one, and only when that promise is durable.
  */
-import { assert } from '../../../common/errors.ts';
-import type { Append, AppendReply, Confirm } from '../../../wire/protocol/index.ts';
-import { canWait, decodeEntry, type Entry, peekEntry, UnknownEntryError } from '../state/entry.ts';
-import { entryOf, type LogItem } from '../state/log.ts';
-import type { Replica } from './replica.ts';
 
-interface LeaderName {
-  readonly id: string;
-  readonly node: string;
-}
+import { assert } from '../../../common/errors.ts';
+import type { Replica as ReplicaName } from '../../../common/topology.ts';
+import type {
+  Append,
+  AppendReply,
+  Confirm,
+  Seal,
+  SnapshotChunk,
+  SnapshotOffer,
+} from '../../../wire/protocol/index.ts';
+import {
+  canWait,
+  decodeEntry,
+  type Entry,
+  entryOf,
+  type LogItem,
+  type MachineState,
+  peekEntry,
+  UnknownEntryError,
+} from '../state/index.ts';
+import type { Replica } from './replica.ts';
+import { SnapshotReceiver } from './snapshot-receiver.ts';
 
 /** An answer to appends of a leader that do not fit behind this log. */
 interface Mismatch {
-  readonly leader: LeaderName;
+  readonly leader: ReplicaName;
   readonly epoch: number;
   readonly sentAt: number;
   readonly hintIndex: number;
@@ -26,7 +41,9 @@ interface Mismatch {
 /** Follows the leader of the promised epoch. */
 export class Follower {
   readonly #replica: Replica;
-  #leader: LeaderName | null = null;
+  /** To be answered once the promise is durable, with what the log is then: an install that was under way may end first. */
+  #pendingSeal: Seal | null = null;
+  #receiver: SnapshotReceiver | null = null;
   /** Up to here this leader's log is known to equal ours. */
   #verifiedIndex = 0;
   #ackPending = false;
@@ -34,15 +51,76 @@ export class Follower {
   #echo = 0;
   /** What did not match, to be answered once the promise is durable. */
   #mismatch: Mismatch | null = null;
-  #confirms: { readonly leader: LeaderName; readonly epoch: number; readonly round: number }[] = [];
+  #confirms: { readonly leader: ReplicaName; readonly epoch: number; readonly round: number }[] = [];
 
   constructor(replica: Replica) {
     this.#replica = replica;
   }
 
+  // ---------------------------------------------------------------- promises
+
+  /**
+   * Promises an epoch. The answer leaves after the fsync that covers the promise and everything appended before it, with
+   * the last entry before it. An equal epoch is answered again for the same reservation only, while nothing was heard of a
+   * leader of it: what that one sends changes the log, also before the first entry of its own.
+   */
+  onSeal(seal: Seal): void {
+    const { meta, log } = this.#replica;
+    if (!this.#replica.usable || seal.replica !== meta.replica) return;
+    if (
+      seal.epoch === meta.promiseEpoch &&
+      seal.reservationId === meta.reservationId &&
+      log.lastEpoch < seal.epoch
+    ) {
+      if (
+        this.#pendingSeal !== null ||
+        this.#replica.leading !== null ||
+        this.#replica.currentLeader !== null
+      )
+        return;
+      this.#pendingSeal = seal;
+      this.#replica.touch();
+      return;
+    }
+    if (seal.epoch <= meta.promiseEpoch) {
+      if (this.#replica.promiseDurable) this.#answerSeal(seal, false);
+      return;
+    }
+    this.#replica.stepDown(`sealed for epoch ${seal.epoch}`);
+    this.#promise(seal.epoch, seal.reservationId, seal);
+    this.#pendingSeal = seal;
+  }
+
+  #answerSeal({ epoch, reservationId }: Seal, accepted: boolean): void {
+    const { host, partition, meta, log } = this.#replica;
+    host.sealReply({
+      partition,
+      replica: meta.replica,
+      boot: host.options.boot,
+      epoch,
+      reservationId,
+      accepted,
+      promiseEpoch: meta.promiseEpoch,
+      lastEpoch: log.lastEpoch,
+      lastIndex: log.lastIndex,
+    });
+  }
+
+  /** Answers the seal that was accepted, once the promise is durable. */
+  flushSeal(): void {
+    if (this.#pendingSeal === null || !this.#replica.promiseDurable) return;
+    const { log, meta } = this.#replica;
+    if (log.lastEpoch < meta.promiseEpoch) this.#answerSeal(this.#pendingSeal, true);
+    this.#pendingSeal = null;
+  }
+
   /** A new promise: nothing has been verified against its leader yet. */
-  reset(): void {
-    this.#leader = null;
+  #promise(promiseEpoch: number, reservationId: string, sets: Seal | Append): void {
+    const { meta } = this.#replica;
+    const { configuration, voters, previousVoters } = sets;
+    assert(promiseEpoch > meta.promiseEpoch, 'only a higher epoch is promised');
+    this.#replica.setMeta({ ...meta, promiseEpoch, reservationId, configuration, voters, previousVoters });
+    this.#replica.currentLeader = null;
     this.#verifiedIndex = 0;
     this.#acknowledged = 0;
     this.#ackPending = false;
@@ -50,17 +128,22 @@ export class Follower {
     this.#confirms = [];
   }
 
-  onAppend(leader: LeaderName, epoch: number, append: Append): void {
+  // ---------------------------------------------------------------- appends
+
+  onAppend(leader: ReplicaName, epoch: number, append: Append): void {
     const replica = this.#replica;
     if (epoch < replica.meta.promiseEpoch) return this.#sendRefusal(leader, epoch, append.sentAt);
     if (epoch > replica.meta.promiseEpoch) {
       // The sets come along until the sender knows that we have them; without them the promise would be incomplete.
       if (append.voters.length === 0)
         return this.#noteMismatch(leader, epoch, append.sentAt, replica.log.lastIndex);
-      replica.adopt(epoch, append);
+      replica.stepDown(`epoch ${epoch} has a leader`);
+      // A leader's entries imply the promise.
+      this.#promise(epoch, '', append);
     }
-    replica.leaderHeard();
-    this.#leader = leader;
+    // The promised epoch has a leader, and its log becomes ours: an answer to its seal that has not left yet would be wrong.
+    this.#pendingSeal = null;
+    replica.currentLeader = leader;
     this.#echo = append.sentAt;
     const { log } = replica;
     const prev = append.prevIndex;
@@ -79,7 +162,7 @@ export class Follower {
       replica.freshness.told(append.commitIndex, append.echo / 1_000);
     }
     this.#ackPending = true;
-    replica.host.touch(replica.partition);
+    replica.touch();
   }
 
   #tryTake(append: Append): number {
@@ -107,7 +190,7 @@ export class Follower {
           assert(known === undefined || known === head.epoch, 'a committed entry differs from its leader’s');
           continue;
         }
-        this.noteLost(log.truncate(index - 1), () => false);
+        this.#noteLost(log.truncate(index - 1), () => false);
         machine.forgetFetched();
       }
       // A leader's own entries are few and small, and without the first of them no failover ends.
@@ -135,8 +218,8 @@ export class Follower {
    * restart it is not known any more which of its epoch were answered: then all of them count. `survived` tells what
    * reached the present leader all the same.
    */
-  noteLost(items: readonly LogItem[], survived: (entry: Entry) => boolean): void {
-    const { host, partition, meta } = this.#replica;
+  #noteLost(items: readonly LogItem[], survived: (entry: Entry) => boolean): void {
+    const { meta } = this.#replica;
     let lost = 0;
     for (const item of items) {
       const mayBeOwn = item.answered || (item.lsn === 0 && item.epoch === meta.ledEpoch);
@@ -144,53 +227,92 @@ export class Follower {
       const entry = entryOf(item);
       if (entry.ack === 'leader' && !survived(entry)) lost++;
     }
-    if (lost > 0) host.event({ level: 'warn', event: 'leader_writes_lost', partition, lost });
+    if (lost > 0) this.#replica.event('warn', 'leader_writes_lost', { lost });
   }
 
-  /** The leader that was last heard of in the promised epoch. */
-  get currentLeader(): LeaderName | null {
-    return this.#leader;
-  }
-
-  onConfirm(leader: LeaderName, epoch: number, confirm: Confirm): void {
-    const { meta, host, partition } = this.#replica;
+  onConfirm(leader: ReplicaName, epoch: number, confirm: Confirm): void {
+    const { meta } = this.#replica;
     if (epoch > meta.promiseEpoch) return;
     if (epoch < meta.promiseEpoch) {
       if (!this.#replica.promiseDurable) return;
       const confirmReply = { round: confirm.round, granted: false, promiseEpoch: meta.promiseEpoch };
-      return host.send(partition, epoch, meta.replica, leader, { body: 'confirmReply', confirmReply });
+      return this.#replica.send(leader, epoch, { body: 'confirmReply', confirmReply });
     }
     this.#confirms.push({ leader, epoch, round: confirm.round });
-    host.touch(partition);
+    this.#replica.touch();
   }
 
-  /** An offered snapshot is behind what is committed here: let the leader look for the place again. */
-  offerRefused(leader: LeaderName): void {
-    const { meta, log } = this.#replica;
-    this.#noteMismatch(leader, meta.promiseEpoch, 0, log.lastIndex);
-  }
+  // ---------------------------------------------------------------- snapshots
 
-  /** A snapshot of this leader was installed: it matches up to `index`. */
-  installed(leader: LeaderName, epoch: number, index: number): void {
+  onOffer(leader: ReplicaName, epoch: number, offer: SnapshotOffer): void {
     const replica = this.#replica;
-    if (epoch !== replica.meta.promiseEpoch) return;
-    this.#leader = leader;
-    this.#verifiedIndex = Math.max(this.#verifiedIndex, index);
-    this.#ackPending = true;
-    replica.host.touch(replica.partition);
+    const { meta, log, host } = replica;
+    if (epoch !== meta.promiseEpoch || replica.leading !== null) return;
+    if (this.#receiver?.offer.snapshot === offer.snapshot) return this.#receiver.offeredAgain();
+    this.endInstall('a newer snapshot is offered');
+    // Behind what is committed here: let the leader look for the place again.
+    if (offer.index <= log.commitIndex) return this.#noteMismatch(leader, epoch, 0, log.lastIndex);
+    // The store must never meet a full disk; the offer is repeated.
+    if (host.diskFull || !replica.hasRoomForTransfer) return;
+    replica.snapshotBytes = 0;
+    this.#receiver = new SnapshotReceiver(replica, offer, {
+      send: (body) => replica.send(leader, epoch, body),
+      giveUp: (reason) => this.endInstall(reason),
+      installed: (generation, state) => this.#installed(leader, epoch, generation, state),
+    });
+    replica.event('info', 'snapshot_started', { index: offer.index });
   }
 
-  #sendRefusal(leader: LeaderName, epoch: number, sentAt: number): void {
+  onChunk(chunk: SnapshotChunk): void {
+    this.#receiver?.chunk(chunk);
+  }
+
+  tick(): void {
+    this.#receiver?.tick();
+  }
+
+  /** Gives up an install under way. */
+  endInstall(reason: string): void {
+    if (this.#receiver === null) return;
+    this.#receiver.close();
+    this.#receiver = null;
+    this.#replica.snapshotBytes = null;
+    this.#replica.event('info', 'snapshot_given_up', { reason });
+  }
+
+  #installed(leader: ReplicaName, epoch: number, generation: number, state: MachineState): void {
+    const replica = this.#replica;
+    const { log } = replica;
+    const { mark, dedup } = state;
+    if (mark.index <= log.commitIndex || replica.leading !== null)
+      return this.endInstall('the log has overtaken the snapshot');
+    assert(this.#receiver !== null, 'what is installed was being received');
+    this.#receiver = null;
+    replica.snapshotBytes = null;
+    if (log.epochAt(mark.index) !== mark.epoch && log.lastIndex > log.commitIndex)
+      this.#noteLost(log.truncate(log.commitIndex), (entry) => dedup.holds(entry));
+    replica.switchTo(generation, state);
+    if (epoch === replica.meta.promiseEpoch) {
+      replica.currentLeader = leader;
+      this.#verifiedIndex = Math.max(this.#verifiedIndex, mark.index);
+      this.#ackPending = true;
+    }
+    replica.event('info', 'snapshot_installed', { index: mark.index });
+  }
+
+  // ---------------------------------------------------------------- answers
+
+  #sendRefusal(leader: ReplicaName, epoch: number, sentAt: number): void {
     if (this.#replica.promiseDurable)
       this.#send(leader, epoch, { ...this.#blankReply(sentAt), success: false });
   }
 
   /** Several in one turn are one answer: the lowest place to go on from is right for all of them. */
-  #noteMismatch(leader: LeaderName, epoch: number, sentAt: number, hintIndex: number): void {
+  #noteMismatch(leader: ReplicaName, epoch: number, sentAt: number, hintIndex: number): void {
     const known = this.#mismatch;
     const hint = known?.epoch === epoch ? Math.min(known.hintIndex, hintIndex) : hintIndex;
     this.#mismatch = { leader, epoch, sentAt, hintIndex: hint };
-    this.#replica.host.touch(this.#replica.partition);
+    this.#replica.touch();
   }
 
   #blankReply(sentAt: number): AppendReply {
@@ -208,9 +330,8 @@ export class Follower {
     };
   }
 
-  #send(leader: LeaderName, epoch: number, appendReply: AppendReply): void {
-    const { host, partition, meta } = this.#replica;
-    host.send(partition, epoch, meta.replica, leader, { body: 'appendReply', appendReply });
+  #send(leader: ReplicaName, epoch: number, appendReply: AppendReply): void {
+    this.#replica.send(leader, epoch, { body: 'appendReply', appendReply });
   }
 
   /** Sends the acknowledgements and confirmations that are due. */
@@ -219,13 +340,13 @@ export class Follower {
     if (!replica.promiseDurable) return;
     this.#flushMismatch();
     this.#flushConfirms();
-    if (!this.#ackPending || this.#leader === null) return;
+    if (!this.#ackPending || replica.currentLeader === null) return;
     const match = Math.min(this.#verifiedIndex, replica.log.durableIndex);
     const level = this.#verifiedIndex <= replica.log.durableIndex;
     if (!level && match <= this.#acknowledged) return;
     this.#ackPending = !level;
     this.#acknowledged = match;
-    this.#send(this.#leader, replica.meta.promiseEpoch, {
+    this.#send(replica.currentLeader, replica.meta.promiseEpoch, {
       ...this.#blankReply(this.#echo),
       matchIndex: match,
     });
@@ -240,11 +361,11 @@ export class Follower {
   }
 
   #flushConfirms(): void {
-    const { host, partition, meta } = this.#replica;
+    const { meta } = this.#replica;
     for (const { leader, epoch, round } of this.#confirms.splice(0)) {
       if (epoch !== meta.promiseEpoch) continue;
       const confirmReply = { round, granted: true, promiseEpoch: meta.promiseEpoch };
-      host.send(partition, epoch, meta.replica, leader, { body: 'confirmReply', confirmReply });
+      this.#replica.send(leader, epoch, { body: 'confirmReply', confirmReply });
     }
   }
 }

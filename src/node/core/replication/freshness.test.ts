@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { FollowerClock, Freshness } from './freshness.ts';
+import { FollowerClock } from './leader.ts';
+import { Freshness } from './replica.ts';
 
 describe('the freshness of a follower', () => {
   it('is not known before it has decided what its leader has told a time of', () => {

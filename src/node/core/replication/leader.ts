@@ -1,69 +1,52 @@
 /**
- * One replica's time as leader of one epoch: what the others hold, the commit rule, the pause before a planned change.
- * What they are sent is in replication.ts, writes and reads of clients in write-path.ts and read-path.ts.
+ * The leader's half of replication, for one epoch: appends, what each of the others holds and is sent (entries out of memory or out
+ * of the WAL, a snapshot, heartbeats), the commit rule, the pause before a planned change. It knows no clients: their writes are
+ * taken and acknowledged in write-path.ts, their reads confirmed in read-index.ts.
  * The log protocol is that of Raft figure 2; the configuration comes with the record that named this leader.
  * INVARIANT: an index is committed once a quorum of `voters` has it durable and its entry is of this epoch; earlier
  * entries commit with it. A learner, a previous voter and a leader outside `voters` never count.
+ * INVARIANT: entries that were there before a learner came are sent at the rate of moves; what came later is never held up by it.
  */
+
 import { assert } from '../../../common/errors.ts';
-import { QUORUM_LOST_MS } from '../../../common/limits.ts';
+import {
+  APPEND_IDLE_MS,
+  APPEND_IN_FLIGHT_BYTES_MAX,
+  LOG_COPY_BYTES_MIN,
+  QUORUM_LOST_MS,
+} from '../../../common/limits.ts';
 import { type PartitionRecord, quorumSize, type Replica as ReplicaName } from '../../../common/topology.ts';
-import type { AppendReply, ConfirmReply, Prepare, SnapshotPull } from '../../../wire/protocol/index.ts';
-import { CatchUp } from './catch-up.ts';
-import type { Entry } from '../state/entry.ts';
-import { Expiry } from './expiry.ts';
-import { HeldCopies } from '../hot-keys/held-copies.ts';
-import { HomeCounters } from '../hot-keys/home-counters.ts';
-import { HomeCopies } from '../hot-keys/home-copies.ts';
-import type { Host, PeerBody } from '../host/host.ts';
-import { WriteThrottle } from '../transfers/write-throttle.ts';
-import { LEVEL_HEARD_MS, Progress } from './progress.ts';
-import { ReadIndex } from './read-index.ts';
+import type { AppendReply, Prepare, SnapshotPull } from '../../../wire/protocol/index.ts';
+import type { WalEntry } from '../../wal/types.ts';
+import type { Host, PeerBody } from '../host/index.ts';
+import { type Ack, type Command, type Entry, encodeEntry, type RequestId } from '../state/index.ts';
+import { isMove } from '../transfers/index.ts';
 import type { Replica } from './replica.ts';
-import { Replication } from './replication.ts';
-import type { WriteResult } from '../state/result.ts';
-import { ScrubRound } from '../scrub/round.ts';
-import { SubCounters } from '../hot-keys/sub-counters.ts';
-import { SubSweep } from '../hot-keys/sub-sweep.ts';
-import { Watches } from '../reads/watches.ts';
-import { WritePath } from './write-path.ts';
+import { emptyChunk, SnapshotSender } from './snapshot-sender.ts';
+import type { WriteGate } from './write-gate.ts';
 
 /** A learner this close to the commit index, and heard of within LEVEL_HEARD_MS, is level. */
 const LEVEL_ENTRIES = 512;
 /** A replica that was not heard of for so long, ms, may have another build by now. */
 const KNOWN_MS = 3_000;
-/** The controller is told the indexes this often when nothing else happens. */
-const REPORT_MS = 1_000;
+
+/** Whoever is level, or is waited for, was heard of within this. */
+export const LEVEL_HEARD_MS = 2_000;
+
+const NO_ECHO = { echo: 0, echoBoot: 0 };
 
 /** Leads one partition in one epoch; ends with `end`. */
-export class Leadership {
+export class Leader {
   readonly replica: Replica;
-  readonly host: Host;
+  readonly #host: Host;
   readonly epoch: number;
   readonly voters: readonly ReplicaName[];
   readonly quorum: number;
   readonly selfVotes: boolean;
   readonly progress = new Map<string, Progress>();
-  readonly replication: Replication;
-  readonly writes: WritePath;
-  readonly reads: ReadIndex;
-  readonly watches: Watches;
-  readonly scrubs: ScrubRound;
-  readonly expiry: Expiry;
-  /** The salted keys of this partition, and the copies that it holds of keys of others. */
-  readonly salts: HomeCopies;
-  readonly copies: HeldCopies;
-  /** The salted counters of this partition, and the sub-counters in it of those of others. */
-  readonly counters: HomeCounters;
-  readonly subs: SubCounters;
-  readonly #sweep: SubSweep;
-  readonly pace = new WriteThrottle();
-  readonly #care: CatchUp;
   /** Index of the first entry of this epoch. */
-  readonly establishIndex: number;
+  readonly #establishIndex: number;
   readonly #startedAt: number;
-  #nextExpiryAt = 0;
-  #nextReportAt = 0;
   #contact = { countedAt: Number.NEGATIVE_INFINITY, at: Number.NEGATIVE_INFINITY };
   /** Requests that were handed to it, as a measure of its load. */
   requests = 0;
@@ -71,73 +54,98 @@ export class Leadership {
   serving = false;
   /** Replica id to bring level, once a planned change was asked for: no writes are taken any more. */
   pauseTarget = '';
+  /** Set while keys are salted here. */
+  gate: WriteGate | null = null;
+  readonly #probe: (to: ReplicaName) => void;
 
-  constructor(replica: Replica, host: Host, record: PartitionRecord) {
+  /** `probe` asks a replica for a confirmation: a heartbeat where an append would ask for too much. */
+  constructor(replica: Replica, record: PartitionRecord, probe: (to: ReplicaName) => void) {
     this.replica = replica;
-    this.host = host;
+    this.#host = replica.host;
+    this.#probe = probe;
     this.epoch = record.epoch;
     this.voters = record.voters;
     this.quorum = quorumSize(record.voters.length);
     this.selfVotes = record.voters.some((voter) => voter.id === replica.meta.replica);
-    this.#startedAt = host.now;
-    this.replication = new Replication(this);
-    this.#care = new CatchUp(this);
+    this.#startedAt = this.#host.now;
+    this.#establishIndex = replica.log.lastIndex + 1;
     this.updateMembers(record);
-    this.writes = new WritePath(this);
-    this.reads = new ReadIndex(this);
-    this.watches = new Watches(this);
-    this.scrubs = new ScrubRound(this);
-    this.expiry = new Expiry(this);
-    this.salts = new HomeCopies(this);
-    this.copies = new HeldCopies(this);
-    this.counters = new HomeCounters(this);
-    this.subs = new SubCounters(this);
-    this.#sweep = new SubSweep(this);
-    this.establishIndex = this.writes.append('quorum', null, { kind: 'establish' });
+  }
+
+  /** False once it is deposed: what the disk answers then concerns nobody. */
+  get isCurrent(): boolean {
+    return this.replica.leading === this;
+  }
+
+  get isPaused(): boolean {
+    return this.pauseTarget !== '';
+  }
+
+  /** Whether entries that can wait may be appended now. */
+  get mayAppend(): boolean {
+    return !this.isPaused && !this.#host.diskFull;
+  }
+
+  /** The timestamp of an entry that is appended now: the leader's clock, which never goes back within a log. */
+  get clock(): number {
+    return Math.max(this.#host.wall, this.replica.log.lastTimestamp);
+  }
+
+  /** Appends an entry and returns its index. At most one (replica id, boot id) does in an epoch. */
+  append(command: Command, requestId: RequestId | null = null, ack: Ack = 'quorum'): number {
+    const { epoch, replica } = this;
+    assert(epoch === replica.meta.promiseEpoch, 'a leader appends in the epoch it has promised');
+    const index = replica.log.lastIndex + 1;
+    const entry: Entry = { epoch, index, timestamp: this.clock, ack, requestId, command };
+    replica.log.append(epoch, encodeEntry(entry), entry);
+    this.gate?.appended(command, index);
+    replica.machine.prefetch(command);
+    replica.touch();
+    return index;
   }
 
   /** Follows the record's learners; voters are fixed within an epoch. */
   updateMembers(record: PartitionRecord): void {
     const next = this.replica.log.lastIndex + 1;
-    const self = this.replica.meta.replica;
-    const names = new Map<string, boolean>();
-    for (const voter of this.voters) if (voter.id !== self) names.set(voter.id, true);
-    for (const learner of record.learners) if (!names.has(learner.id)) names.set(learner.id, false);
-    for (const name of [...this.voters, ...record.learners]) {
-      const votes = names.get(name.id);
-      if (votes === undefined || this.progress.has(name.id)) continue;
-      this.progress.set(name.id, new Progress(name, votes, next, this.host.now));
+    const voters = this.voters.filter(({ id }) => id !== this.replica.meta.replica);
+    const others = [...voters, ...record.learners];
+    for (const other of others) {
+      if (this.progress.has(other.id)) continue;
+      this.progress.set(other.id, new Progress(other, voters.includes(other), next, this.#host.now));
     }
     for (const [id, progress] of this.progress) {
-      if (names.has(id)) continue;
+      if (others.some((other) => other.id === id)) continue;
       this.progress.delete(id);
-      this.replication.closeSender(progress);
-      this.host.endHold(id);
+      progress.closeSender();
+      this.#host.endHold(id);
     }
   }
 
-  send(to: ReplicaName, body: PeerBody): void {
-    this.host.send(this.replica.partition, this.epoch, this.replica.meta.replica, to, body);
+  /** Sends to another replica: of this partition, unless one is named. */
+  send(to: ReplicaName, body: PeerBody, partition?: number): void {
+    this.replica.send(to, this.epoch, body, partition);
   }
+
+  // ---------------------------------------------------------------- quorum and commit
 
   /** When a quorum was last known to accept this leader: the sending time of what it answered, ms. */
   quorumContactAt(): number {
-    const times: number[] = this.selfVotes ? [this.host.now] : [];
+    const times: number[] = this.selfVotes ? [this.#host.now] : [];
     for (const progress of this.progress.values()) if (progress.votes) times.push(progress.contactAt);
     times.sort((a, b) => b - a);
     return times[this.quorum - 1] ?? Number.NEGATIVE_INFINITY;
   }
 
   /** The same, counted once per event: what has come since makes it newer only. */
-  contactOfNow(): number {
-    if (this.#contact.countedAt !== this.host.now)
-      this.#contact = { countedAt: this.host.now, at: this.quorumContactAt() };
+  #contactOfNow(): number {
+    if (this.#contact.countedAt !== this.#host.now)
+      this.#contact = { countedAt: this.#host.now, at: this.quorumContactAt() };
     return this.#contact.at;
   }
 
   /** False once a quorum has been silent for QUORUM_LOST_MS: requests are then refused before they are appended. */
   hasQuorumContact(): boolean {
-    const since = this.host.now - QUORUM_LOST_MS;
+    const since = this.#host.now - QUORUM_LOST_MS;
     if (this.#startedAt >= since) return true;
     let heard = this.selfVotes ? 1 : 0;
     for (const progress of this.progress.values()) if (progress.votes && progress.contactAt >= since) heard++;
@@ -171,54 +179,35 @@ export class Leadership {
    * would be decided no earlier, and on a disk that takes no more it never is, so that every read would wait for it. Followers
    * may not have decided it either then, so nobody has been shown it.
    */
-  #advanceCommit(): void {
+  advanceCommit(): void {
     const { log } = this.replica;
     const matches: number[] = this.selfVotes ? [log.durableIndex] : [];
     for (const progress of this.progress.values()) if (progress.votes) matches.push(progress.match);
     matches.sort((a, b) => b - a);
     const index = Math.min(matches[this.quorum - 1] ?? 0, log.durableIndex);
-    if (index <= log.commitIndex || index < this.establishIndex) return;
+    if (index <= log.commitIndex || index < this.#establishIndex) return;
     assert(log.epochAt(index) === this.epoch, 'only entries of the own epoch are committed by counting');
     log.commitIndex = index;
     if (!this.serving) {
       this.serving = true;
-      this.host.event({
-        level: 'info',
-        event: 'leader_established',
-        partition: this.replica.partition,
-        epoch: this.epoch,
-      });
+      this.replica.event('info', 'leader_established', { epoch: this.epoch });
     }
-    this.host.touch(this.replica.partition);
+    this.replica.touch();
   }
 
-  /** An entry was decided. */
-  decided(entry: Entry, result: WriteResult | null): void {
-    this.writes.decided(entry, result);
-    this.salts.decided(entry);
-    this.counters.decided(entry);
-    this.subs.decided(entry);
-    this.#sweep.decided(entry);
-  }
-
-  /** The own log is durable further. */
-  durable(): void {
-    this.#advanceCommit();
-    this.writes.durable();
-    this.writes.matched();
-  }
+  // ---------------------------------------------------------------- planned changes
 
   /** A planned change: no more writes; `target` is brought level with everything. Not resumed before the next epoch. */
   prepare(prepare: Prepare): void {
     if (prepare.epoch !== this.epoch) return;
     this.pauseTarget = prepare.target;
-    this.host.touch(this.replica.partition);
+    this.replica.touch();
   }
 
   /** The process stops and nobody has taken over: no more writes here, so that what was acknowledged can commit. */
   pause(): void {
     if (this.pauseTarget === '') this.pauseTarget = this.replica.meta.replica;
-    this.host.touch(this.replica.partition);
+    this.replica.touch();
   }
 
   /** The pause target once it holds everything of this log, durable. */
@@ -236,25 +225,34 @@ export class Leadership {
     const result: string[] = [];
     for (const progress of this.progress.values()) {
       if (progress.votes || progress.match + LEVEL_ENTRIES < this.replica.log.commitIndex) continue;
-      // In the middle of a copy by the log nobody is level, however few entries it lacks: they may be long ones.
+      // In the middle of a transfer by the log nobody is level, however few entries it lacks: they may be long ones.
       if (progress.match < Math.max(1, progress.transferUntil)) continue;
-      if (this.host.now - progress.lastHeardAt > LEVEL_HEARD_MS) continue;
+      if (this.#host.now - progress.lastHeardAt > LEVEL_HEARD_MS) continue;
       result.push(progress.replica.id);
     }
     return result.sort();
   }
 
-  onAppendReply(from: string, reply: AppendReply): void {
+  // ---------------------------------------------------------------- answers
+
+  /** Returns whether the append has matched: then more may be acknowledged. */
+  onAppendReply(from: string, reply: AppendReply): boolean {
     const progress = this.progress.get(from);
-    if (progress === undefined) return;
-    progress.lastHeardAt = this.host.now;
-    if (reply.promiseEpoch > this.epoch) return this.#refused(progress, reply.promiseEpoch);
+    if (progress === undefined) return false;
+    progress.lastHeardAt = this.#host.now;
+    if (reply.promiseEpoch > this.epoch) {
+      this.refused(progress, reply.promiseEpoch);
+      return false;
+    }
     progress.contactAt = Math.max(progress.contactAt, reply.sentAt / 1_000);
     if (reply.promiseEpoch === this.epoch) progress.confirmed = true;
     progress.appliedIndex = reply.appliedIndex;
-    progress.clock.answered(this.host.now, reply.clock, reply.boot);
+    progress.clock.answered(this.#host.now, reply.clock, reply.boot);
     progress.full = reply.diskFull;
-    if (!reply.success) return this.replication.mismatched(progress, reply);
+    if (!reply.success) {
+      this.#mismatched(progress, reply);
+      return false;
+    }
     const news = progress.acknowledge(reply.matchIndex);
     assert(progress.match <= this.replica.log.lastIndex, 'nobody holds more than its leader');
     // What is not taken is offered again with the next heartbeat: at once, the two would spin while there is no room.
@@ -262,110 +260,383 @@ export class Leadership {
     else if (progress.state === 'probe' && (news || reply.matchIndex + 1 >= progress.next))
       progress.replicate();
     // A snapshot may turn out to be no news: an answer to an earlier append was overtaken by one to a later probe.
-    if (progress.state === 'snapshot' && (news || this.replication.hasSnapshot(progress))) {
-      this.replication.closeSender(progress);
+    if (progress.state === 'snapshot' && (news || progress.hasSnapshot)) {
+      progress.closeSender();
       progress.replicate();
     }
-    this.writes.durable();
     if (news) {
-      progress.lastNewsAt = this.host.now;
-      this.#advanceCommit();
-      this.writes.matched();
+      progress.lastNewsAt = this.#host.now;
+      this.advanceCommit();
     }
-    this.host.touch(this.replica.partition);
+    this.replica.touch();
+    return true;
   }
 
-  #refused(progress: Progress, promise: number): void {
+  /** What it was sent does not fit behind its log: goes back to where it may. */
+  #mismatched(progress: Progress, reply: AppendReply): void {
+    if (progress.state === 'snapshot') return progress.sender?.notHeld();
+    if (progress.state === 'reading') return;
+    // A real mismatch hints below what was asked; anything else answers an append from before the last correction.
+    if (progress.state === 'probe' && reply.hintIndex + 1 >= progress.next) return;
+    progress.probe(reply.hintIndex + 1);
+    this.replica.touch();
+  }
+
+  /** A replica has promised a higher epoch. */
+  refused(progress: Progress, promise: number): void {
     progress.refused = true;
     let possible = this.selfVotes ? 1 : 0;
     for (const other of this.progress.values()) if (other.votes && !other.refused) possible++;
     if (possible < this.quorum) this.replica.stepDown(`a quorum has promised an epoch such as ${promise}`);
   }
 
-  onConfirmReply(from: string, reply: ConfirmReply): void {
-    const progress = this.progress.get(from);
-    if (progress === undefined || !progress.votes) return;
-    progress.lastHeardAt = this.host.now;
-    if (reply.granted)
-      progress.contactAt = Math.max(progress.contactAt, this.reads.granted(from, reply.round));
-    else if (reply.promiseEpoch > this.epoch) this.#refused(progress, reply.promiseEpoch);
-  }
-
   onSnapshotPull(from: string, pull: SnapshotPull): void {
     const progress = this.progress.get(from);
     if (progress === undefined) return;
-    progress.lastHeardAt = this.host.now;
-    progress.lastNewsAt = this.host.now;
-    this.replication.pulled(progress, pull);
+    progress.lastHeardAt = this.#host.now;
+    progress.lastNewsAt = this.#host.now;
+    if (progress.sender?.id === pull.snapshot) return progress.sender.pull(pull);
+    this.send(progress.replica, {
+      body: 'snapshotChunk',
+      snapshotChunk: { ...emptyChunk(pull), gone: true },
+    });
   }
 
   /** The link to a node came up anew: what was sent may be lost. */
   reconnected(node: string): void {
-    for (const progress of this.progress.values())
-      if (progress.replica.node === node) this.replication.reconnected(progress);
-    this.host.touch(this.replica.partition);
+    for (const progress of this.progress.values()) {
+      if (progress.replica.node !== node) continue;
+      if (progress.state === 'replicate' || progress.state === 'probe') progress.probe();
+      else progress.sender?.offerAgain();
+      progress.lastSentAt = Number.NEGATIVE_INFINITY;
+    }
+    this.replica.touch();
   }
 
   /** Says which of the other replicas may not understand `protocol`, or whether; empty: all of them do. */
   protocolObstacle(protocol: number): string {
     for (const { replica, lastHeardAt } of this.progress.values()) {
-      if (this.host.now - lastHeardAt > KNOWN_MS)
+      if (this.#host.now - lastHeardAt > KNOWN_MS)
         return `node ${replica.node} has not been heard of for a while`;
-      if (!this.host.protocols.speaks(replica.node, protocol))
+      if (!this.#host.protocols.speaks(replica.node, protocol))
         return `node ${replica.node} speaks an earlier protocol`;
     }
     return '';
   }
 
+  // ---------------------------------------------------------------- sending
+
   /** Sends what is new. */
   flush(): void {
-    for (const progress of this.progress.values()) this.replication.replicate(progress);
-    this.reads.flush();
-    this.watches.flush();
+    for (const progress of this.progress.values()) this.#replicate(progress);
   }
 
-  /** Heartbeats and deadlines. */
+  #replicate(progress: Progress): void {
+    const { log } = this.replica;
+    while (progress.next <= log.lastIndex && progress.inFlightBytes < APPEND_IN_FLIGHT_BYTES_MAX) {
+      if (progress.state === 'snapshot' || progress.state === 'reading') return;
+      if (progress.state === 'probe' && progress.probeOutstanding) return;
+      if (log.epochAt(progress.next - 1) === undefined || this.#isLogLonger(progress))
+        return this.#startSnapshot(progress);
+      progress.waitsForRoom = !this.#mayTransfer(progress);
+      if (progress.waitsForRoom) return;
+      if (progress.next < log.firstInMemory) return this.#readFor(progress);
+      const { appendEntriesMax, appendBytesTarget } = this.#host.options;
+      const countMax = progress.full ? 1 : appendEntriesMax;
+      this.#sendAppend(progress, log.slice(progress.next, countMax, appendBytesTarget));
+    }
+  }
+
+  /**
+   * Whether the log that a new learner lacks is longer than the rows that it amounts to: values that were overwritten. The size of
+   * the rows leaves out what is not in tables yet, so it is not asked about short logs.
+   */
+  #isLogLonger({ votes, match, next }: Progress): boolean {
+    if (votes || match > 0) return false;
+    const { log, rowsBytes } = this.replica;
+    return (log.lastIndex - next + 1) * log.meanBytes > Math.max(LOG_COPY_BYTES_MIN, rowsBytes);
+  }
+
+  /**
+   * Whether the next entries may be sent now: those that were there before a learner are as much a transfer as a snapshot is. What came
+   * later is not held up, so that the learner gets level.
+   */
+  #mayTransfer(progress: Progress): boolean {
+    const host = this.#host;
+    const replica = this.replica;
+    if (progress.next > progress.transferUntil || progress.replica.id === this.pauseTarget) return true;
+    const record = host.recordOf(replica.partition);
+    if (record === undefined || !isMove(record, progress.replica)) return true;
+    // What was taken for entries that then did not have to be sent.
+    if (progress.roomTaken > 0) return true;
+    const room = host.options.snapshotChunkBytes;
+    if (!host.transfers.send(room, true, progress)) return false;
+    progress.roomTaken = room;
+    return true;
+  }
+
+  #sendAppend(progress: Progress, entries: Uint8Array[], prevIndex: number = progress.next - 1): void {
+    const { log, meta } = this.replica;
+    const prevEpoch = log.epochAt(prevIndex);
+    assert(prevEpoch !== undefined, 'the epoch of the previous entry is known');
+    const sentAt = Math.floor(this.#host.now * 1_000);
+    const { echo, echoBoot } = this.serving ? progress.clock.echoFor(this.#contactOfNow()) : NO_ECHO;
+    this.send(progress.replica, {
+      body: 'append',
+      append: {
+        configuration: meta.configuration,
+        prevIndex,
+        prevEpoch,
+        entries,
+        commitIndex: log.commitIndex,
+        voters: progress.confirmed ? [] : meta.voters,
+        previousVoters: progress.confirmed ? [] : meta.previousVoters,
+        sentAt,
+        echo,
+        echoBoot,
+      },
+    });
+    progress.lastSentAt = this.#host.now;
+    if (progress.state === 'probe') progress.probeOutstanding = true;
+    if (entries.length === 0) return;
+    let bytes = 0;
+    for (const entry of entries) bytes += entry.byteLength;
+    if (progress.roomTaken > 0) this.#host.transfers.sentLess(progress.roomTaken - bytes, true);
+    progress.roomTaken = 0;
+    if (!progress.votes) this.#host.transfers.sentLogBytes += bytes;
+    progress.sent(prevIndex + entries.length, bytes);
+  }
+
+  #readFor(progress: Progress): void {
+    const from = progress.next;
+    const before = progress.state;
+    progress.state = 'reading';
+    const { appendEntriesMax, appendBytesTarget } = this.#host.options;
+    this.#host.readWal({
+      partition: this.replica.partition,
+      from,
+      countMax: progress.full ? 1 : appendEntriesMax,
+      bytesMax: from <= progress.transferUntil ? appendBytesTarget : appendBytesTarget * 4,
+      done: (error, result) => {
+        if (!this.isCurrent || progress.state !== 'reading') return;
+        progress.state = before;
+        if (error !== null) return this.replica.readFailed('the WAL', error);
+        assert(result !== undefined, 'a read gives a result or an error');
+        // An answer that came meanwhile may have moved the place to go on from: then nothing is known of it.
+        if (progress.next !== from) progress.probeOutstanding = false;
+        else if (result.gone) this.#startSnapshot(progress);
+        else this.#sendRead(progress, result.entries);
+        this.replica.touch();
+      },
+    });
+  }
+
+  #sendRead(progress: Progress, entries: WalEntry[]): void {
+    const { log } = this.replica;
+    const known = entries.filter((entry) => entry.index <= log.lastIndex);
+    for (const entry of known) {
+      assert(log.epochAt(entry.index) === entry.epoch, 'the WAL holds the entries of this log');
+    }
+    this.#sendAppend(
+      progress,
+      known.map((entry) => entry.payload),
+    );
+  }
+
+  #startSnapshot(progress: Progress): void {
+    progress.probe();
+    progress.state = 'snapshot';
+    progress.closeSender();
+    progress.sender = new SnapshotSender(this.replica, this.epoch, progress.replica);
+    progress.lastNewsAt = this.#host.now;
+    this.#host.holds.begin(progress.replica.id);
+    progress.sender.start();
+  }
+
+  /** Heartbeats and what has to go on. A heartbeat asks about the newest entry sent, so it also finds what was lost. */
   tick(): void {
-    const { now } = this.host;
-    for (const progress of this.progress.values()) this.replication.tick(progress);
-    this.#care.tick();
-    this.writes.expire();
-    this.reads.tick();
-    this.watches.tick();
-    this.#expireSessions();
-    this.scrubs.tick();
-    this.expiry.tick();
-    this.salts.tick();
-    this.counters.tick();
-    this.#sweep.tick();
-    if (now < this.#nextReportAt) return;
-    this.#nextReportAt = now + REPORT_MS;
-    this.host.touch(this.replica.partition);
+    for (const progress of this.progress.values()) {
+      if (progress.state === 'snapshot' && (progress.sender?.tick() ?? true)) {
+        progress.closeSender();
+        progress.probe();
+        this.replica.touch();
+      }
+      if (this.#host.now - progress.lastSentAt >= APPEND_IDLE_MS) this.#sendIdle(progress);
+      if (progress.waitsForRoom) this.replica.touch();
+    }
   }
 
-  /** Proposes to drop idle deduplication sessions, now and then. */
-  #expireSessions(): void {
-    const { machine, log } = this.replica;
-    const { sessionWindowMs } = this.host.options;
-    if (!this.serving || this.pauseTarget !== '' || this.host.diskFull) return;
-    if (this.host.now < this.#nextExpiryAt) return;
-    this.#nextExpiryAt = this.host.now + sessionWindowMs / 16;
-    const before = Math.max(this.host.wall, log.lastTimestamp) - sessionWindowMs - 1;
-    if (before > 0 && machine.dedup.hasIdle(before))
-      this.writes.append('quorum', null, { kind: 'expireSessions', before });
+  #sendIdle(progress: Progress): void {
+    const next = progress.next;
+    // All of it was sent, so the receiver may hold it, and the answer that said so be lost.
+    const held = progress.state === 'snapshot' ? progress.sender?.sentIndex : undefined;
+    if (held !== undefined) return this.#sendAppend(progress, [], held);
+    const known = this.replica.log.epochAt(next - 1) !== undefined;
+    // While a snapshot or a WAL read is under way, the heartbeat must not ask about entries the receiver lacks.
+    if (!known || progress.state === 'snapshot' || progress.state === 'reading') {
+      // Except of one that has not answered in this epoch: only an append brings it the epoch and its sets, and without
+      // them it takes neither an offer nor a question. That it does not match is known here already.
+      if (progress.confirmed) this.#probe(progress.replica);
+      else this.#sendAppend(progress, [], this.replica.log.lastIndex);
+      progress.probeOutstanding = false;
+      progress.lastSentAt = this.#host.now;
+      // What the log does not reach back to, a snapshot brings.
+      return this.replica.touch();
+    }
+    if (progress.full && progress.state === 'probe' && next <= this.replica.log.lastIndex) {
+      progress.probeOutstanding = false;
+      return this.replica.touch();
+    }
+    this.#sendAppend(progress, []);
   }
 
-  /** Ends the leadership; everything that waits is answered. */
   end(): void {
-    this.writes.end();
-    this.reads.end();
-    this.watches.end();
-    this.expiry.end();
-    this.salts.end();
-    this.copies.end();
-    this.counters.end();
-    this.scrubs.end();
-    for (const progress of this.progress.values()) this.replication.closeSender(progress);
-    this.#care.end();
+    for (const progress of this.progress.values()) progress.closeSender();
+  }
+}
+
+/** probe: one append at a time until one matches; replicate: pipelined; reading: entries come from the WAL;
+ *  snapshot: the receiver pulls a snapshot. */
+export type ProgressState = 'probe' | 'replicate' | 'reading' | 'snapshot';
+
+/**
+ * What a leader knows of one other replica: how far its log is verified to match and durable, what was sent, and when
+ * it last answered. The states are those of etcd raft's progress, with the WAL read as a fourth.
+ * INVARIANT: match only grows within an epoch; next > match.
+ */
+export class Progress {
+  readonly replica: ReplicaName;
+  readonly votes: boolean;
+  state: ProgressState = 'replicate';
+  match = 0;
+  next: number;
+  /** Where to ask again when messages were lost: behind `match`, or what it hinted at, or where this leader began. */
+  resumeAt: number;
+  /** Answered successfully in this epoch: it knows the configuration. */
+  confirmed = false;
+  /** Told of a higher promise. */
+  refused = false;
+  /** Our own clock, echoed by the newest answer: it was reachable after this. ms */
+  contactAt = Number.NEGATIVE_INFINITY;
+  lastSentAt = Number.NEGATIVE_INFINITY;
+  lastHeardAt: number;
+  /** When it last held more, or asked for more of a snapshot. */
+  lastNewsAt: number;
+  probeOutstanding = false;
+  /** It takes no clients' writes now: its disk is full, or it is behind with applying. */
+  full = false;
+  appliedIndex = 0;
+  readonly clock = new FollowerClock();
+  /** Of the snapshot that it is sent. */
+  sender: SnapshotSender | null = null;
+  /** The end of the log when it came: what a learner is sent up to here is a transfer, and counts as one. */
+  readonly transferUntil: number;
+  /** There is no room for the next part of that transfer now. */
+  waitsForRoom = false;
+  /** Bytes that were taken of the budget for what is sent next. */
+  roomTaken = 0;
+  #inFlight: { index: number; bytes: number }[] = [];
+  inFlightBytes = 0;
+
+  constructor(replica: ReplicaName, votes: boolean, next: number, now: number) {
+    this.replica = replica;
+    this.votes = votes;
+    this.next = next;
+    this.resumeAt = next;
+    this.transferUntil = votes ? 0 : next - 1;
+    this.lastHeardAt = now;
+    this.lastNewsAt = now;
+  }
+
+  /** Takes note of entries sent up to `index`. */
+  sent(index: number, bytes: number): void {
+    this.#inFlight.push({ index, bytes });
+    this.inFlightBytes += bytes;
+    this.next = index + 1;
+  }
+
+  /** Takes note that everything up to `index` matches and is durable there. Returns whether that is news. */
+  acknowledge(index: number): boolean {
+    let done = 0;
+    while (done < this.#inFlight.length && this.#inFlight[done]!.index <= index) {
+      this.inFlightBytes -= this.#inFlight[done]!.bytes;
+      done++;
+    }
+    if (done > 0) this.#inFlight.splice(0, done);
+    if (index <= this.match) return false;
+    this.match = index;
+    this.resumeAt = index + 1;
+    if (this.next <= index) this.next = index + 1;
+    return true;
+  }
+
+  /** Starts again at `next` with one append at a time; by default where that is known to make sense. */
+  probe(next: number = this.resumeAt): void {
+    this.state = 'probe';
+    this.next = Math.max(next, this.match + 1);
+    this.resumeAt = this.next;
+    this.probeOutstanding = false;
+    this.#inFlight = [];
+    this.inFlightBytes = 0;
+  }
+
+  closeSender(): void {
+    this.sender?.close();
+    this.sender = null;
+  }
+
+  /** It holds all of the snapshot that it is sent. */
+  get hasSnapshot(): boolean {
+    return this.match >= (this.sender?.index ?? Number.POSITIVE_INFINITY);
+  }
+
+  /** Offers no more before the next heartbeat: it takes no writes now. */
+  holdBack(): void {
+    if (this.state !== 'replicate' && this.state !== 'probe') return;
+    this.probe(this.match + 1);
+    this.probeOutstanding = true;
+  }
+
+  /** Goes on after a matching answer. */
+  replicate(): void {
+    this.state = 'replicate';
+    this.probeOutstanding = false;
+    this.next = Math.max(this.next, this.match + 1);
+  }
+}
+
+/** Clocks that wait for a quorum to be asked; while it is lost, the newer ones do not matter. */
+const HEARD_MAX = 64;
+
+/** Clocks that come closer to each other than this are not kept apart, ms. */
+const GRAIN_MS = 5;
+
+/** What a leader knows of the clock of one follower: the other half of `Freshness`. */
+export class FollowerClock {
+  readonly #heard: { readonly at: number; readonly clock: number }[] = [];
+  #echo = 0;
+  #boot = 0;
+
+  /** An answer has come at `now`, ms of the leader's clock. */
+  answered(now: number, clock: number, boot: number): void {
+    if (boot !== this.#boot) {
+      this.#boot = boot;
+      this.#echo = 0;
+      this.#heard.length = 0;
+    }
+    const last = this.#heard.at(-1);
+    if (this.#heard.length >= HEARD_MAX) return;
+    if (last === undefined || now - last.at >= GRAIN_MS) this.#heard.push({ at: now, clock });
+  }
+
+  /** Returns the newest clock that was heard before `contactAt`: when a quorum was asked that has confirmed the leader since. */
+  echoFor(contactAt: number): { echo: number; echoBoot: number } {
+    let first = this.#heard[0];
+    while (first !== undefined && first.at < contactAt) {
+      this.#echo = first.clock;
+      this.#heard.shift();
+      first = this.#heard[0];
+    }
+    return { echo: this.#echo, echoBoot: this.#boot };
   }
 }

@@ -1,12 +1,16 @@
 /**
- * Linearizable reads at the leader: note the commit index, confirm the epoch with a quorum by messages sent after the
+ * Linearizable reads at the leader (ReadIndex of Raft):
+ * note the commit index, confirm the epoch with a quorum by messages sent after the
  * read arrived (one round serves every waiting read), wait until that index is decided, answer. No clock takes part.
- * Only after an entry of the own epoch has committed (`Leadership.serving`).
+ * Only after an entry of the own epoch has committed (`Leader.serving`).
  */
-import { RingkeepError } from '../../../common/errors.ts';
+
 import type { Replica as ReplicaName } from '../../../common/topology.ts';
-import type { RequestHandle } from '../host/host.ts';
-import type { Leadership } from './leader.ts';
+import type { ConfirmReply } from '../../../wire/protocol/index.ts';
+import type { Host, RequestHandle } from '../host/index.ts';
+import type { Machine } from '../state/index.ts';
+import type { Leader } from './leader.ts';
+import type { Replica } from './replica.ts';
 
 /** Rounds that may be under way at once; what arrives meanwhile waits for the next. */
 const ROUNDS_MAX = 4;
@@ -38,7 +42,10 @@ interface Round {
 
 /** Confirms and answers the reads of one leadership. */
 export class ReadIndex {
-  readonly #leadership: Leadership;
+  readonly #host: Host;
+  readonly #machine: Machine;
+  readonly #replica: Replica;
+  readonly #leader: Leader;
   #waiting: Read[] = [];
   readonly #rounds = new Map<number, Round>();
   /** Confirmed, but their index is not decided yet; ascending by index. */
@@ -47,81 +54,89 @@ export class ReadIndex {
   /** When idle questions were asked, by their round, oldest first; no read waits for them. */
   readonly #probes = new Map<number, number>();
 
-  constructor(leadership: Leadership) {
-    this.#leadership = leadership;
+  constructor(replica: Replica, leader: Leader) {
+    this.#host = replica.host;
+    this.#machine = replica.machine;
+    this.#replica = replica;
+    this.#leader = leader;
+  }
+
+  get isIdle(): boolean {
+    return this.#waiting.length + this.#rounds.size + this.#confirmed.length === 0;
   }
 
   /** Queues a read; `answer` runs once it may look at the state. */
   read(handle: RequestHandle, answer: () => void): void {
-    if (!this.#leadership.hasQuorumContact()) {
-      const details = { retryAfterMs: 250, partition: this.#leadership.replica.partition };
-      const message = 'no quorum of voters answers';
-      return this.#leadership.host.fail(
-        handle,
-        new RingkeepError('NO_QUORUM', message, 'not_applied', details),
-      );
+    if (!this.#leader.hasQuorumContact()) {
+      return this.#replica.refuse(handle, 'NO_QUORUM', 'no quorum of voters answers', 250);
     }
     this.#take({ handle, deadline: handle.deadline, answer });
   }
 
   /** Runs `done` once a quorum has confirmed this leader by answers to messages sent from now on, if one does so in time. */
   confirm(done: () => void): void {
-    const deadline = this.#leadership.host.now + CONFIRM_MS;
+    const deadline = this.#host.now + CONFIRM_MS;
     this.#take({ handle: null, deadline, answer: done });
   }
 
   #take(read: Read): void {
     this.#waiting.push(read);
-    this.#leadership.host.touch(this.#leadership.replica.partition);
+    this.#replica.hasReads = true;
+    this.#replica.touch();
   }
 
   /** Starts a round for the reads that wait. */
   flush(): void {
-    const leadership = this.#leadership;
-    if (!leadership.serving || this.#waiting.length === 0 || this.#rounds.size >= ROUNDS_MAX) return;
+    if (!this.#leader.serving || this.#waiting.length === 0 || this.#rounds.size >= ROUNDS_MAX) return;
     const reads = this.#waiting;
     this.#waiting = [];
-    const readIndex = leadership.replica.log.commitIndex;
+    const readIndex = this.#replica.log.commitIndex;
     const round: Round = {
       round: this.#nextRound++,
       reads,
       readIndex,
       grants: new Set(),
-      startedAt: leadership.host.now,
-      askedAt: leadership.host.now,
+      startedAt: this.#host.now,
+      askedAt: this.#host.now,
     };
-    if (leadership.selfVotes) round.grants.add(leadership.replica.meta.replica);
+    if (this.#leader.selfVotes) round.grants.add(this.#replica.meta.replica);
     this.#rounds.set(round.round, round);
     this.#ask(round);
     this.#settle(round);
   }
 
   #ask(round: Round): void {
-    const leadership = this.#leadership;
-    for (const progress of leadership.progress.values()) {
+    for (const progress of this.#leader.progress.values()) {
       if (!progress.votes || round.grants.has(progress.replica.id)) continue;
-      leadership.send(progress.replica, {
+      this.#leader.send(progress.replica, {
         body: 'confirm',
-        confirm: { round: round.round, commitIndex: leadership.replica.log.commitIndex },
+        confirm: { round: round.round, commitIndex: this.#replica.log.commitIndex },
       });
     }
   }
 
   /** Asks a replica for a confirmation that no read waits for: a heartbeat where an append would ask for too much. */
   probe(to: ReplicaName): void {
-    const { host, replica } = this.#leadership;
     const round = this.#nextRound++;
-    this.#probes.set(round, host.now);
+    this.#probes.set(round, this.#host.now);
     for (const oldest of this.#probes.keys()) {
       if (this.#probes.size <= PROBES_MAX) break;
       this.#probes.delete(oldest);
     }
-    const confirm = { round, commitIndex: replica.log.commitIndex };
-    this.#leadership.send(to, { body: 'confirm', confirm });
+    const confirm = { round, commitIndex: this.#replica.log.commitIndex };
+    this.#leader.send(to, { body: 'confirm', confirm });
+  }
+
+  onReply(from: string, { granted, round, promiseEpoch }: ConfirmReply): void {
+    const progress = this.#leader.progress.get(from);
+    if (progress === undefined || !progress.votes) return;
+    progress.lastHeardAt = this.#host.now;
+    if (granted) progress.contactAt = Math.max(progress.contactAt, this.#granted(from, round));
+    else if (promiseEpoch > this.#leader.epoch) this.#leader.refused(progress, promiseEpoch);
   }
 
   /** A voter confirmed that it has promised no higher epoch since the round was first asked. Returns when that was, ms. */
-  granted(replica: string, number: number): number {
+  #granted(replica: string, number: number): number {
     const round = this.#rounds.get(number);
     if (round === undefined) return this.#probes.get(number) ?? Number.NEGATIVE_INFINITY;
     round.grants.add(replica);
@@ -130,17 +145,17 @@ export class ReadIndex {
   }
 
   #settle(round: Round): void {
-    if (round.grants.size < this.#leadership.quorum) return;
+    if (round.grants.size < this.#leader.quorum) return;
     this.#rounds.delete(round.round);
     this.#confirmed.push({ readIndex: round.readIndex, reads: round.reads });
     this.serve();
-    if (this.#waiting.length > 0) this.#leadership.host.touch(this.#leadership.replica.partition);
+    if (this.#waiting.length > 0) this.#replica.touch();
   }
 
   /** Answers the reads whose index is decided. */
   serve(): void {
     if (this.#confirmed.length === 0) return;
-    const decided = this.#leadership.replica.machine.decidedIndex;
+    const decided = this.#machine.decidedIndex;
     const ready = this.#confirmed.filter(({ readIndex }) => readIndex <= decided);
     if (ready.length === 0) return;
     this.#confirmed = this.#confirmed.filter(({ readIndex }) => readIndex > decided);
@@ -149,7 +164,7 @@ export class ReadIndex {
 
   /** Asks again where answers are missing, and ends what is past its deadline. */
   tick(): void {
-    const { now } = this.#leadership.host;
+    const { now } = this.#host;
     for (const round of this.#rounds.values()) {
       if (now - round.askedAt < ROUND_RETRY_MS) continue;
       round.askedAt = now;
@@ -169,7 +184,7 @@ export class ReadIndex {
 
   #expire(reads: Read[], now: number): Read[] {
     if (!reads.some(({ deadline }) => deadline <= now)) return reads;
-    const code = this.#leadership.hasQuorumContact() ? 'DEADLINE_EXCEEDED' : 'NO_QUORUM';
+    const code = this.#leader.hasQuorumContact() ? 'DEADLINE_EXCEEDED' : 'NO_QUORUM';
     const rest: Read[] = [];
     for (const read of reads) {
       if (read.deadline > now) rest.push(read);
@@ -179,9 +194,7 @@ export class ReadIndex {
   }
 
   #fail(read: Read, code: 'DEADLINE_EXCEEDED' | 'NO_QUORUM' | 'NOT_LEADER', message: string): void {
-    const details = { partition: this.#leadership.replica.partition };
-    if (read.handle !== null)
-      this.#leadership.host.fail(read.handle, new RingkeepError(code, message, 'not_applied', details));
+    if (read.handle !== null) this.#replica.refuse(read.handle, code, message);
   }
 
   /** The leadership ends: nothing that waits may be answered. */

@@ -11,7 +11,7 @@ function threeNodes(): CoreBench {
   const bench = new CoreBench(['a', 'b', 'c']);
   bench.lead('a', 1);
   bench.advance(200);
-  expect(bench.node('a').replica.leadership?.serving).toBe(true);
+  expect(bench.node('a').driver.leadership?.leader.serving).toBe(true);
   return bench;
 }
 
@@ -60,7 +60,7 @@ describe('a replica among others', () => {
     bench.lead('b', 2);
     expect(bench.node('b').replica.log.lastIndex).toBe(102);
     bench.advance(1_000);
-    expect(bench.node('b').replica.leadership?.serving).toBe(true);
+    expect(bench.node('b').driver.leadership?.leader.serving).toBe(true);
     expect(bench.nodes.map(({ replica }) => replica.machine.appliedIndex)).toEqual([102, 102, 102]);
   });
 
@@ -78,7 +78,7 @@ describe('a replica among others', () => {
     bench.advance(1_000);
     expect(c.eventNames).toContain('snapshot_started');
     expect(bench.delivered.get('snapshotChunk')).toBe(1);
-    c.replica.endInstall('given up by the test');
+    c.driver.follower.endInstall('given up by the test');
     c.disk = true;
     bench.advance(2_000);
     expect(c.replica.machine.appliedIndex).toBe(a.replica.machine.appliedIndex);
@@ -97,7 +97,7 @@ describe('a replica among others', () => {
     bench.cut.delete('c');
     bench.advance(1_000);
     expect(bench.delivered.get('snapshotChunk')).toBe(1);
-    c.replica.endInstall('given up by the test');
+    c.driver.follower.endInstall('given up by the test');
     c.disk = true;
     bench.advance(5_000);
     expect(bench.delivered.get('snapshotChunk')).toBeGreaterThan(2);
@@ -211,7 +211,7 @@ describe('a replica among others', () => {
     for (const id of ['b', 'c']) bench.node(id).core.diskFullChanged(true);
     bench.lead('a', 2);
     bench.advance(500);
-    expect(a.replica.leadership?.serving).toBe(true);
+    expect(a.driver.leadership?.leader.serving).toBe(true);
   });
 
   it('leads on and is read while its disk is full, although the others hold what it could not write', () => {
@@ -308,7 +308,7 @@ describe('a replica among others', () => {
     expect(bench.delivered.get('snapshotPull')).toBeGreaterThan(0);
     expect(bench.delivered.get('snapshotChunk') ?? 0).toBe(0);
     expect(a.eventNames).toContain('replica_damaged');
-    expect(a.replica.leadership).toBeNull();
+    expect(a.driver.leadership).toBeNull();
   });
 
   it('stops one replica, not the node, at an entry that this version does not know', () => {
@@ -353,10 +353,10 @@ describe('a replica among others', () => {
     bench.cut.delete('b');
     bench.advance(5_000);
     expect(b.replica.log.lastIndex).toBeLessThan(a.replica.log.lastIndex);
-    expect(a.replica.leadership?.hasQuorumContact()).toBe(true);
+    expect(a.driver.leadership?.leader.hasQuorumContact()).toBe(true);
     bench.cut.add('b');
     bench.advance(5_000);
-    expect(a.replica.leadership?.hasQuorumContact()).toBe(false);
+    expect(a.driver.leadership?.leader.hasQuorumContact()).toBe(false);
   });
 
   it('says what does not match as soon as its new promise is durable', () => {
@@ -387,7 +387,7 @@ describe('a replica among others', () => {
     bench.lead('a', 2, [a, c]);
     bench.advance(100);
     a.replica.log.rebase(a.replica.log.lastIndex, 2, 1_001_000);
-    a.replica.leadership!.progress.get(b.replicaName.id)!.probe(2);
+    a.driver.leadership!.leader.progress.get(b.replicaName.id)!.probe(2);
     bench.advance(300);
     bench.cut.delete('b');
     bench.advance(3_000);

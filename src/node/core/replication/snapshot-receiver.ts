@@ -4,78 +4,73 @@
  * that is gone is given up, and its rows are removed.
  * INVARIANT: until the switch the old state is untouched and goes on answering; a damaged chunk is never installed.
  */
+
 import { bytesEqual, NO_BYTES } from '../../../common/bytes.ts';
 import type { SnapshotChunk, SnapshotOffer } from '../../../wire/protocol/index.ts';
 import type { StoreWrite } from '../../store.ts';
-import { isMove } from '../transfers/budget.ts';
-import { EpochStarts } from '../state/epoch-starts.ts';
-import type { Host } from '../host/host.ts';
+import type { Host, PeerBody } from '../host/index.ts';
 import {
   type AppliedMark,
   absoluteKey,
   behindApplied,
   DamagedRowError,
+  DedupTable,
   decodeApplied,
+  dedupLimits,
+  EpochStarts,
+  type MachineState,
+  Outcomes,
   openRow,
+  SaltSets,
   storeRange,
+  TABLE_DEDUP,
   TABLE_EPOCHS,
   TABLE_META,
-  TABLE_DEDUP,
-} from '../state/layout.ts';
-import type { MachineState } from '../state/machine.ts';
-import { Outcomes } from '../state/outcomes.ts';
+} from '../state/index.ts';
+import { isMove } from '../transfers/index.ts';
 import type { Replica } from './replica.ts';
-import { SaltSets } from '../state/salt-sets.ts';
-import { DedupTable } from '../state/dedup-table.ts';
 import { chunkChecksum, rowBytes } from './snapshot-sender.ts';
 
 const PULL_RETRY_MS = 1_000;
 const GIVE_UP_MS = 15_000;
 
-/** A complete copy, ready to be switched to. */
-export interface InstalledSnapshot {
-  readonly generation: number;
-  readonly state: MachineState;
+/** What a receiver asks of its follower. */
+export interface ReceiverHooks {
+  /** Sends to the leader that has made the offer. */
+  send(body: PeerBody): void;
+  giveUp(reason: string): void;
+  /** A complete copy is ready to be switched to. */
+  installed(generation: number, state: MachineState): void;
 }
 
 /** Pulls and installs one offered snapshot. */
 export class SnapshotReceiver {
+  readonly #hooks: ReceiverHooks;
   readonly offer: SnapshotOffer;
-  readonly epoch: number;
-  readonly generation: number;
+  readonly #generation: number;
   readonly #replica: Replica;
   readonly #host: Host;
-  readonly leader: { readonly id: string; readonly node: string };
   #cursor: Uint8Array = NO_BYTES;
   /** The node takes no more of moves for now. */
   #waits = false;
   /** What was taken of the node's budget for the chunk that is asked for; also when it is asked for again. */
   #roomTaken = 0;
-  /** Keys and values that have come so far. */
-  bytes = 0;
   #busy = false;
   #closed = false;
   #pulledAt = 0;
   #progressAt: number;
   #mark: AppliedMark | null = null;
-  #sessions: DedupTable | null = null;
+  #dedup: DedupTable | null = null;
   #epochs = new EpochStarts();
   #salts = new SaltSets();
 
-  constructor(
-    replica: Replica,
-    host: Host,
-    leader: { id: string; node: string },
-    epoch: number,
-    offer: SnapshotOffer,
-  ) {
+  constructor(replica: Replica, offer: SnapshotOffer, hooks: ReceiverHooks) {
+    this.#host = replica.host;
     this.#replica = replica;
-    this.#host = host;
-    this.leader = leader;
-    this.epoch = epoch;
+    this.#hooks = hooks;
     this.offer = offer;
-    this.generation = host.nextGeneration();
-    this.#progressAt = host.now;
+    this.#generation = this.#host.nextGeneration();
+    this.#progressAt = this.#host.now;
     this.#pull();
   }
 
@@ -88,10 +83,7 @@ export class SnapshotReceiver {
     this.#waits = false;
     this.#pulledAt = this.#host.now;
     const { snapshot } = this.offer;
-    this.#host.send(this.#replica.partition, this.epoch, this.#replica.meta.replica, this.leader, {
-      body: 'snapshotPull',
-      snapshotPull: { snapshot, cursor: this.#cursor },
-    });
+    this.#hooks.send({ body: 'snapshotPull', snapshotPull: { snapshot, cursor: this.#cursor } });
   }
 
   /** Whether the node may take as much as comes by a pull now. */
@@ -115,8 +107,8 @@ export class SnapshotReceiver {
 
   /** What has come so far is removed, before the node has to refuse its clients. */
   #noRoom(): void {
-    this.#host.room.gaveUp(this.bytes);
-    this.#replica.endInstall('the disk has no room for copies');
+    this.#host.room.gaveUp(this.#replica.snapshotBytes!);
+    this.#hooks.giveUp('the disk has no room for copies');
   }
 
   /** The sender is there, and says so while it has to wait with the next chunk. */
@@ -130,33 +122,28 @@ export class SnapshotReceiver {
     // Pulled again later, or given up: the store must never meet a full disk.
     if (this.#host.diskFull && !chunk.gone) return;
     if (!chunk.gone && !this.#replica.hasRoomForTransfer) return this.#noRoom();
-    if (chunk.gone) return this.#replica.endInstall('the sender has dropped the snapshot');
+    if (chunk.gone) return this.#hooks.giveUp('the sender has dropped the snapshot');
     if (!bytesEqual(chunk.cursor, this.#cursor)) return;
     if (chunk.keys.length !== chunk.values.length) return;
     if (chunk.checksum !== chunkChecksum(chunk.keys, chunk.values)) {
-      this.#host.event({
-        level: 'warn',
-        event: 'snapshot_chunk_damaged',
-        partition: this.#replica.partition,
-      });
+      this.#replica.event('warn', 'snapshot_chunk_damaged');
       return;
     }
     this.#busy = true;
     this.#progressAt = this.#host.now;
     const bytes = rowBytes(chunk.keys, chunk.values);
-    this.bytes += bytes;
+    this.#replica.snapshotBytes! += bytes;
     this.#host.transfers.receivedBytes += bytes;
     this.#settle(bytes);
-    const { partition } = this.#replica;
     const batch: StoreWrite[] = chunk.keys.map((key, i) => ({
-      key: absoluteKey(partition, this.generation, key),
+      key: absoluteKey(this.#replica.partition, this.#generation, key),
       value: chunk.values[i]!,
     }));
     try {
       for (const [i, key] of chunk.keys.entries()) this.#look(key, chunk.values[i]!);
     } catch (error) {
       if (!(error instanceof DamagedRowError)) throw error;
-      return this.#replica.endInstall(error.message);
+      return this.#hooks.giveUp(error.message);
     }
     this.#host.store({
       kind: 'write',
@@ -164,7 +151,7 @@ export class SnapshotReceiver {
       done: (error) => {
         if (this.#closed) return;
         this.#busy = false;
-        if (error !== null) return this.#replica.endInstall(`store: ${error.message}`);
+        if (error !== null) return this.#hooks.giveUp(`store: ${error.message}`);
         if (chunk.done) return this.#finish();
         this.#cursor = chunk.next;
         this.#pull();
@@ -183,20 +170,20 @@ export class SnapshotReceiver {
     }
     if (table === TABLE_EPOCHS) this.#epochs = EpochStarts.decode(openRow(row, value));
     if (table !== TABLE_DEDUP) return;
-    const { sessions, index } = DedupTable.decode(openRow(row, value), this.#replica.dedupLimits);
+    const { dedup, index } = DedupTable.decode(openRow(row, value), dedupLimits(this.#host.options));
     if (index !== this.offer.index) throw new DamagedRowError('a snapshot with another deduplication index');
-    this.#sessions = sessions;
+    this.#dedup = dedup;
   }
 
   #finish(): void {
     const { offer } = this;
     const mark = this.#mark;
-    const sessions = this.#sessions;
+    const dedup = this.#dedup;
     const epochs = this.#epochs;
     const salts = this.#salts;
     const isOffered = mark?.index === offer.index && mark.epoch === offer.indexEpoch;
-    if (mark === null || sessions === null || !isOffered || epochs.lastEpoch !== mark.epoch) {
-      return this.#replica.endInstall('the snapshot is incomplete');
+    if (mark === null || dedup === null || !isOffered || epochs.lastEpoch !== mark.epoch) {
+      return this.#hooks.giveUp('the snapshot is incomplete');
     }
     this.#busy = true;
     this.#host.store({
@@ -204,11 +191,11 @@ export class SnapshotReceiver {
       done: (error) => {
         if (this.#closed) return;
         this.#closed = true;
-        if (error !== null) return this.#replica.endInstall(`store: ${error.message}`);
+        if (error !== null) return this.#hooks.giveUp(`store: ${error.message}`);
         // What led to the snapshot is not known here.
         const outcomes = new Outcomes(mark.index, null);
-        const state = { mark, sessions, epochs, salts, outcomes, checkpointIndex: mark.index };
-        this.#replica.switchTo({ generation: this.generation, state });
+        const state = { mark, dedup, epochs, salts, outcomes, checkpointIndex: mark.index };
+        this.#hooks.installed(this.#generation, state);
       },
     });
   }
@@ -217,8 +204,7 @@ export class SnapshotReceiver {
   tick(): void {
     if (this.#closed || this.#busy) return;
     if (!this.#replica.hasRoomForTransfer) return this.#noRoom();
-    if (this.#host.now - this.#progressAt > GIVE_UP_MS)
-      return this.#replica.endInstall('the sender is silent');
+    if (this.#host.now - this.#progressAt > GIVE_UP_MS) return this.#hooks.giveUp('the sender is silent');
     if (this.#waits || this.#host.now - this.#pulledAt > PULL_RETRY_MS) this.#pull();
   }
 
@@ -226,6 +212,6 @@ export class SnapshotReceiver {
   close(): void {
     this.#closed = true;
     this.#settle(0);
-    this.#host.store({ kind: 'clear', ...storeRange(this.#replica.partition, this.generation) });
+    this.#host.store({ kind: 'clear', ...storeRange(this.#replica.partition, this.#generation) });
   }
 }

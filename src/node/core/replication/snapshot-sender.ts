@@ -2,11 +2,13 @@
  * A snapshot on offer to one replica: a read view of exactly the decided state, deduplication included, pulled by the
  * receiver in checksummed chunks under the node's byte budget. The view is dropped when nobody pulls for a while.
  */
+
+import { NO_BYTES } from '../../../common/bytes.ts';
 import { crc32c } from '../../../common/crc32c.ts';
 import type { Replica as ReplicaName } from '../../../common/topology.ts';
 import type { SnapshotChunk, SnapshotPull } from '../../../wire/protocol/index.ts';
-import type { StoreRow, StoreView } from '../../store.ts';
-import { isMove } from '../transfers/budget.ts';
+import { keyAfter, type StoreRow, type StoreView } from '../../store.ts';
+import type { Host } from '../host/index.ts';
 import {
   type AppliedMark,
   absoluteKey,
@@ -15,8 +17,9 @@ import {
   storeRange,
   TABLE_OUTCOMES,
   verifyRow,
-} from '../state/layout.ts';
-import type { Leadership } from './leader.ts';
+} from '../state/index.ts';
+import { isMove } from '../transfers/index.ts';
+import type { Replica } from './replica.ts';
 
 const OFFER_MS = 300;
 /** An offer that is not taken up: the receiver may have restarted, and not know of this epoch any more. */
@@ -26,7 +29,6 @@ const SILENT_MS = 2_000;
 /** The offer is repeated so often while a pull waits for the node's budget. */
 const WAITING_MS = 1_000;
 const IDLE_MS = 30_000;
-const EMPTY = new Uint8Array(0);
 
 /** Returns the bytes of a chunk's rows. */
 export function rowBytes(keys: readonly Uint8Array[], values: readonly Uint8Array[]): number {
@@ -41,7 +43,7 @@ export function chunkChecksum(keys: readonly Uint8Array[], values: readonly Uint
   const bytes = Buffer.allocUnsafe(rowBytes(keys, values) + 8 * keys.length);
   let at = 0;
   for (const [i, key] of keys.entries()) {
-    const value = values[i] ?? EMPTY;
+    const value = values[i] ?? NO_BYTES;
     bytes.writeUInt32LE(key.byteLength, at);
     bytes.writeUInt32LE(value.byteLength, at + 4);
     bytes.set(key, at + 8);
@@ -53,8 +55,10 @@ export function chunkChecksum(keys: readonly Uint8Array[], values: readonly Uint
 
 /** Serves one snapshot to one replica. */
 export class SnapshotSender {
+  readonly #host: Host;
+  readonly #replica: Replica;
+  readonly #epoch: number;
   readonly id: string;
-  readonly #leadership: Leadership;
   readonly #to: ReplicaName;
   #view: StoreView | null = null;
   #mark: AppliedMark | null = null;
@@ -67,16 +71,13 @@ export class SnapshotSender {
   #reading = false;
   #sentAll = false;
 
-  constructor(leadership: Leadership, to: ReplicaName) {
-    this.#leadership = leadership;
+  constructor(replica: Replica, epoch: number, to: ReplicaName) {
+    this.#host = replica.host;
+    this.#replica = replica;
+    this.#epoch = epoch;
     this.#to = to;
-    this.id = leadership.host.uniqueId();
-    this.#lastPullAt = leadership.host.now;
-  }
-
-  /** Answers a pull of a snapshot that does not exist any more. */
-  static refuse(leadership: Leadership, to: ReplicaName, pull: SnapshotPull): void {
-    leadership.send(to, { body: 'snapshotChunk', snapshotChunk: { ...emptyChunk(pull), gone: true } });
+    this.id = this.#host.uniqueId();
+    this.#lastPullAt = this.#host.now;
   }
 
   /** The last entry that the snapshot holds; undefined before it is open. */
@@ -91,7 +92,7 @@ export class SnapshotSender {
 
   /** Opens the view and offers it. */
   start(): void {
-    const { machine, meta } = this.#leadership.replica;
+    const { machine, meta } = this.#replica;
     // The receiver would call lost keys absent. It is tried again, and goes once they are given up.
     if (meta.lost !== undefined) return;
     this.#generation = machine.generation;
@@ -100,8 +101,8 @@ export class SnapshotSender {
         this.#closed = true;
         return;
       }
-      this.#lastPullAt = this.#leadership.host.now;
-      if (this.#closed) return this.#leadership.host.store({ kind: 'closeView', view });
+      this.#lastPullAt = this.#host.now;
+      if (this.#closed) return this.#host.store({ kind: 'closeView', view });
       this.#view = view;
       this.#mark = mark;
       this.#offer();
@@ -110,46 +111,47 @@ export class SnapshotSender {
 
   #offer(): void {
     if (this.#mark === null) return;
-    this.#lastOfferAt = this.#leadership.host.now;
-    this.#leadership.send(this.#to, {
+    this.#lastOfferAt = this.#host.now;
+    this.#replica.send(this.#to, this.#epoch, {
       body: 'snapshotOffer',
       snapshotOffer: {
         snapshot: this.id,
         index: this.#mark.index,
         indexEpoch: this.#mark.epoch,
-        configuration: this.#leadership.replica.meta.configuration,
+        configuration: this.#replica.meta.configuration,
       },
     });
   }
 
   /** Serves a pull now or when the budget allows. */
   pull(pull: SnapshotPull): void {
-    this.#lastPullAt = this.#leadership.host.now;
+    this.#lastPullAt = this.#host.now;
     this.#pulled = true;
     this.#waiting = pull;
     this.#serve();
   }
 
   #serve(): void {
-    const { host, replica } = this.#leadership;
     const pull = this.#waiting;
     if (pull === null || this.#view === null || this.#reading) return;
-    const record = host.recordOf(replica.partition);
+    const record = this.#host.recordOf(this.#replica.partition);
     const moves = record !== undefined && isMove(record, this.#to);
-    const room = host.transfers.chunkBytes(moves);
-    if (!host.transfers.send(room, moves, this)) {
+    const room = this.#host.transfers.chunkBytes(moves);
+    if (!this.#host.transfers.send(room, moves, this)) {
       // Waiting for its turn is no silence: the receiver, which hears of the snapshot, has patience.
-      if (host.now - this.#lastOfferAt >= WAITING_MS) this.#offer();
+      if (this.#host.now - this.#lastOfferAt >= WAITING_MS) this.#offer();
       return;
     }
     this.#waiting = null;
     this.#reading = true;
-    const { from: start } = storeRange(replica.partition, this.#generation);
+    const { from: start } = storeRange(this.#replica.partition, this.#generation);
     // Outcomes go with the log, of which the receiver has nothing before the snapshot.
-    const { from: to } = storeRange(replica.partition, this.#generation, TABLE_OUTCOMES);
+    const { from: to } = storeRange(this.#replica.partition, this.#generation, TABLE_OUTCOMES);
     const from =
-      pull.cursor.byteLength === 0 ? start : absoluteKey(replica.partition, this.#generation, pull.cursor);
-    host.store({
+      pull.cursor.byteLength === 0
+        ? start
+        : absoluteKey(this.#replica.partition, this.#generation, pull.cursor);
+    this.#host.store({
       kind: 'readView',
       view: this.#view,
       from,
@@ -158,9 +160,9 @@ export class SnapshotSender {
       done: (error, result) => {
         this.#reading = false;
         if (this.#closed) return;
-        if (error !== null) return replica.readFailed('a snapshot', error);
+        if (error !== null) return this.#replica.readFailed('a snapshot', error);
         if (result === undefined || !this.#verify(result.rows)) return;
-        host.transfers.sentLess(room - this.#sendChunk(pull, result.rows, result.more), moves);
+        this.#host.transfers.sentLess(room - this.#sendChunk(pull, result.rows, result.more), moves);
         this.#serve();
       },
     });
@@ -173,7 +175,7 @@ export class SnapshotSender {
       return true;
     } catch (error) {
       if (!(error instanceof DamagedRowError)) throw error;
-      this.#leadership.replica.markDamaged(`found in a snapshot: ${error.message}`);
+      this.#replica.markDamaged(`found in a snapshot: ${error.message}`);
       return false;
     }
   }
@@ -187,14 +189,14 @@ export class SnapshotSender {
       ...emptyChunk(pull),
       keys,
       values,
-      next: more && last !== undefined ? Buffer.concat([last, Buffer.of(0)]) : EMPTY,
+      next: more && last !== undefined ? keyAfter(last) : NO_BYTES,
       done: !more,
       checksum: chunkChecksum(keys, values),
     };
     this.#sentAll ||= chunk.done;
     const bytes = rowBytes(keys, values);
-    this.#leadership.host.transfers.sentBytes += bytes;
-    this.#leadership.send(this.#to, { body: 'snapshotChunk', snapshotChunk: chunk });
+    this.#host.transfers.sentBytes += bytes;
+    this.#replica.send(this.#to, this.#epoch, { body: 'snapshotChunk', snapshotChunk: chunk });
     return bytes;
   }
 
@@ -202,18 +204,18 @@ export class SnapshotSender {
   offerAgain(): void {
     if (this.#closed || this.#view === null) return;
     this.#pulled = false;
-    this.#lastPullAt = this.#leadership.host.now;
+    this.#lastPullAt = this.#host.now;
     this.#offer();
   }
 
   /** The receiver has answered that it does not hold it. It may be installing, and then ignores the offer, or have given up. */
   notHeld(): void {
-    if (this.#sentAll && this.#leadership.host.now - this.#lastOfferAt >= OFFER_MS) this.#offer();
+    if (this.#sentAll && this.#host.now - this.#lastOfferAt >= OFFER_MS) this.#offer();
   }
 
   /** Repeats the offer until it is taken. Returns true when the snapshot has been given up. */
   tick(): boolean {
-    const { now } = this.#leadership.host;
+    const { now } = this.#host;
     if (this.#closed) return true;
     const patience = this.#pulled ? SILENT_MS : OFFER_MS;
     if (this.#mayOffer(now) && now - this.#lastOfferAt >= patience) this.#offer();
@@ -229,18 +231,19 @@ export class SnapshotSender {
 
   close(): void {
     this.#closed = true;
-    if (this.#view !== null) this.#leadership.host.store({ kind: 'closeView', view: this.#view });
+    if (this.#view !== null) this.#host.store({ kind: 'closeView', view: this.#view });
     this.#view = null;
   }
 }
 
-function emptyChunk(pull: SnapshotPull): SnapshotChunk {
+/** An answer to a pull that has no rows. */
+export function emptyChunk(pull: SnapshotPull): SnapshotChunk {
   return {
     snapshot: pull.snapshot,
     cursor: pull.cursor,
     keys: [],
     values: [],
-    next: EMPTY,
+    next: NO_BYTES,
     done: false,
     checksum: 0,
     gone: false,

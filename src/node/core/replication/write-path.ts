@@ -1,11 +1,12 @@
 /**
- * The leader's writes: from a client's request to an entry in the log, and from its decision back to the reply. The
+ * Where a write is taken and acknowledged: from a client's request to an entry in the leader's log (`propose`), and from its
+ * decision back to the reply (`decided`), or to what its client is told when the leader is deposed (`end`). The
  * acknowledgement level only decides when the reply leaves (DESIGN.md section 4).
  * INVARIANT: a request id has at most one undecided entry in this leader's log; a `leader` acknowledgement leaves only
  * for a blind write that is durable here, while a quorum has been heard from within the lease.
  */
 
-import { type ErrorCode, type ErrorDetails, type Outcome, RingkeepError } from '../../../common/errors.ts';
+import type { ErrorCode, ErrorDetails, Outcome } from '../../../common/errors.ts';
 import {
   LEADER_ACK_LEASE_MS,
   OVERLOADED_RETRY_AFTER_MS,
@@ -15,14 +16,32 @@ import {
   SESSIONS_MAX,
 } from '../../../common/limits.ts';
 import { narrow } from '../../../common/text.ts';
-import type { ReceiptItem } from '../../../wire/protocol/index.ts';
-import type { Ack, Command, Entry, RequestId } from '../state/entry.ts';
-import { isBlind } from '../state/apply.ts';
-import type { RequestHandle } from '../host/host.ts';
-import type { Leadership } from './leader.ts';
-import { entryOf } from '../state/log.ts';
-import { lostRefusal, needsLostKey } from '../state/lost-keys.ts';
-import type { ItemResult, WriteResult } from '../state/result.ts';
+import type { AckLevel } from '../../../common/topology.ts';
+import type { BatchItem, ReceiptItem, Request } from '../../../wire/protocol/index.ts';
+import type { Host, RequestHandle } from '../host/index.ts';
+import {
+  type Ack,
+  type Command,
+  type Condition,
+  type Entry,
+  fingerprintOf,
+  type ItemResult,
+  isBlind,
+  type KeyCommand,
+  lostRefusal,
+  NO_CONDITION,
+  needsLostKey,
+  type RequestId,
+  recordKey,
+  subIncrement,
+  userKey,
+  type WriteCommand,
+  type WriteResult,
+} from '../state/index.ts';
+import type { WriteThrottle } from '../transfers/index.ts';
+import type { Leader } from './leader.ts';
+import type { Replica } from './replica.ts';
+import type { Proposal } from './write-gate.ts';
 
 interface Waiter {
   readonly handle: RequestHandle;
@@ -36,12 +55,9 @@ interface Waiter {
 
 /** A decided write that waits for every voter. */
 interface AllWaiter extends Waiter {
-  readonly index: number;
   readonly result: Extract<WriteResult, { kind: 'applied' }>;
   readonly duplicate: boolean;
 }
-
-const DEPOSED_BEFORE_ALL = 'deposed before every voter had acknowledged';
 
 function idKey(id: RequestId): string {
   return `${id.client}${id.sequence}`;
@@ -51,19 +67,11 @@ function receiptItem({ failed, version, counter }: ItemResult): ReceiptItem {
   return { conditionFailed: failed, version, counter: counter === null ? 0 : narrow(counter) };
 }
 
-/** A write as it came. */
-export interface Proposal {
-  readonly handle: RequestHandle;
-  readonly id: RequestId;
-  readonly ack: Ack;
-  readonly command: Command;
-  /** Of an increment whose receipt need not tell the counter, its user key; else null. */
-  readonly unread: Uint8Array | null;
-}
-
 /** Takes, tracks and answers the writes of one leadership. */
 export class WritePath {
-  readonly #leadership: Leadership;
+  readonly #host: Host;
+  readonly #replica: Replica;
+  readonly #leader: Leader;
   /** Clients that wait for the decision of the entry at an index. */
   readonly #waiters = new Map<number, Waiter[]>();
   /** Undecided request ids → index. */
@@ -73,65 +81,65 @@ export class WritePath {
   #all: AllWaiter[] = [];
   /** Requests that need a session time, until a recent entry is committed. */
   #timeWaiters: RequestHandle[] = [];
+  /** Set while writers are slowed down for a learner (catch-up.ts). */
+  throttle: WriteThrottle | null = null;
   /** Held back while a learner has to catch up, in order; bounded like all open requests. */
   #held: Proposal[] = [];
   #tickPending = false;
-  #ended = false;
 
-  constructor(leadership: Leadership) {
-    this.#leadership = leadership;
-    const { log, machine } = leadership.replica;
-    for (let index = machine.decidedIndex + 1; index <= log.lastIndex; index++) {
-      const entry = entryOf(log.at(index)!);
-      if (entry.requestId !== null) this.#pending.set(idKey(entry.requestId), index);
-    }
+  constructor(replica: Replica, leader: Leader) {
+    this.#host = replica.host;
+    this.#replica = replica;
+    this.#leader = leader;
+    for (const { requestId, index } of replica.log.entriesAbove(replica.machine.decidedIndex))
+      if (requestId !== null) this.#pending.set(idKey(requestId), index);
   }
 
-  /** The timestamp of an entry that is appended now: the leader's clock, which never goes back within a log. */
-  get clock(): number {
-    const { replica, host } = this.#leadership;
-    return Math.max(host.wall, replica.log.lastTimestamp);
-  }
-
-  /** Takes a write: appends it, holds it back for a while, or answers at once. */
-  propose(proposal: Proposal): void {
-    const { pace, host } = this.#leadership;
-    if (this.#held.length === 0 && pace.take(host.now)) this.take(proposal);
+  /** Takes a checked write: appends it, holds it back for a while, or answers at once. `client`: its 16 bytes as a latin1 string. */
+  propose(handle: RequestHandle, request: Request, client: string): void {
+    const { sequence, lowWater, sessionTime } = request;
+    const id: RequestId = { client, sequence, lowWater, sessionTime };
+    const command = commandOf(request, this.#leader.clock, this.#host.options.idempotencyMs);
+    const unread = request.increment?.unread === true ? userKey(request.keyspace, request.key) : null;
+    const proposal = { handle, id, ack: ackOf(request, command, this.#host), command, unread };
+    if (this.#held.length === 0 && this.#passesThrottle()) this.take(proposal);
     else this.#held.push(proposal);
   }
 
-  /** Takes writes that were held back, as the pace allows. */
+  #passesThrottle(): boolean {
+    return this.throttle?.take(this.#host.now) ?? true;
+  }
+
+  /** Takes writes that were held back, as the throttle allows. */
   #release(): void {
-    const { pace, host, pauseTarget } = this.#leadership;
-    while (this.#held.length > 0 && pauseTarget === '' && pace.take(host.now)) {
+    while (this.#held.length > 0 && !this.#leader.isPaused && this.#passesThrottle()) {
       const proposal = this.#held.shift()!;
-      if (host.isOpen(proposal.handle)) this.take(proposal);
+      if (this.#host.isOpen(proposal.handle)) this.take(proposal);
     }
     this.#held = this.#held.filter(({ handle }) => {
-      if (pauseTarget !== '') this.#refuse(handle, 'NOT_LEADER', 'the leader is about to change');
-      else if (handle.deadline <= host.now)
+      if (this.#leader.isPaused) this.#refuse(handle, 'NOT_LEADER', 'the leader is about to change');
+      else if (handle.deadline <= this.#host.now)
         this.#refuse(
           handle,
           'DEADLINE_EXCEEDED',
           'not taken in time: a replica that is moved has to catch up',
         );
-      return pauseTarget === '' && handle.deadline > host.now;
+      return !this.#leader.isPaused && handle.deadline > this.#host.now;
     });
   }
 
   /** Appends a write, unless it has been before or cannot be. */
   take(proposal: Proposal): void {
     const { handle, id, ack, command, unread } = proposal;
-    const { replica, host } = this.#leadership;
     if (ack === 'leader' && !isBlind(command)) {
       return this.#refuse(handle, 'CONDITION_UNSUPPORTED', 'a conditional result is known at commit only');
     }
-    const timestamp = this.clock;
+    const timestamp = this.#leader.clock;
     const pendingIndex = this.#pending.get(idKey(id));
     if (pendingIndex !== undefined) {
       return this.#wait(pendingIndex, { handle, ack, id, unread, early: false });
     }
-    const found = replica.machine.dedup.lookup(id, timestamp);
+    const found = this.#replica.machine.dedup.lookup(id, timestamp);
     if (found.kind === 'seen') {
       return this.#answerDuplicate({ handle, ack, id, unread, early: false }, found.index, found.stored);
     }
@@ -139,18 +147,20 @@ export class WritePath {
     if (found.kind === 'expired') {
       return this.#refuse(handle, 'SESSION_EXPIRED', 'the deduplication window of this request has passed');
     }
-    if (id.sessionTime <= (replica.meta.forgotAt ?? -1)) {
+    if (id.sessionTime <= (this.#replica.meta.forgotAt ?? -1)) {
       return this.#refuse(handle, 'SESSION_EXPIRED', 'what was known of this session was lost by damage');
     }
-    if (needsLostKey(replica.meta, command)) return host.fail(handle, lostRefusal(replica.partition));
+    const { lost } = this.#replica.meta;
+    if (lost !== undefined && needsLostKey(lost, command))
+      return this.#host.fail(handle, lostRefusal(this.#replica.partition));
     if (found.kind === 'full' || this.#mayLackRoom(id.client)) {
       return this.#refuse(handle, 'OVERLOADED', 'no room for further client sessions', 1_000);
     }
     if (id.sequence - id.lowWater >= SESSION_SEQUENCES_MAX * 2) {
       return this.#refuse(handle, 'INVALID_ARGUMENT', 'the sequence is too far above the low water');
     }
-    if (host.diskFull) return this.#refuse(handle, 'DISK_FULL', 'the leader has no disk space', 1_000);
-    if (host.overloaded) {
+    if (this.#host.diskFull) return this.#refuse(handle, 'DISK_FULL', 'the leader has no disk space', 1_000);
+    if (this.#host.overloaded) {
       return this.#refuse(
         handle,
         'OVERLOADED',
@@ -158,13 +168,15 @@ export class WritePath {
         OVERLOADED_RETRY_AFTER_MS,
       );
     }
-    if (!this.#leadership.hasQuorumContact()) {
+    if (!this.#leader.hasQuorumContact()) {
       return this.#refuse(handle, 'NO_QUORUM', 'no quorum of voters answers', 250);
     }
-    if (this.#leadership.counters.holds(proposal) || this.#leadership.salts.holds(proposal)) return;
+    if (this.#leader.gate?.holds(proposal)) return;
     const early =
-      ack === 'leader' && timestamp - id.sessionTime <= host.options.sessionWindowMs && id.sessionTime > 0;
-    const index = this.append(ack, id, command, timestamp);
+      ack === 'leader' &&
+      timestamp - id.sessionTime <= this.#host.options.sessionWindowMs &&
+      id.sessionTime > 0;
+    const index = this.#leader.append(command, id, ack);
     this.#pending.set(idKey(id), index);
     this.#wait(index, { handle, ack, id, unread, early });
     if (early) this.#early.push(index);
@@ -172,31 +184,10 @@ export class WritePath {
 
   /** A client without a session may find none left when its write is decided: too late for a `leader` acknowledgement. */
   #mayLackRoom(client: string): boolean {
-    const { replica, host } = this.#leadership;
-    const { dedup: sessions } = replica.machine;
-    if (sessions.requests + this.#pending.size >= REQUESTS_REMEMBERED_MAX) return true;
-    if (sessions.has(client)) return false;
-    return host.dedupFull || sessions.size + this.#pending.size >= SESSIONS_MAX;
-  }
-
-  /** Appends an entry of the current epoch and returns its index. */
-  append(ack: Ack, requestId: RequestId | null, command: Command, timestamp?: number): number {
-    const { replica, host, epoch } = this.#leadership;
-    const { log } = replica;
-    const entry: Entry = {
-      epoch,
-      index: log.lastIndex + 1,
-      timestamp: timestamp ?? this.clock,
-      ack,
-      requestId,
-      command,
-    };
-    replica.appendOwn(entry);
-    this.#leadership.salts.appended(command, entry.index);
-    this.#leadership.counters.appended(command);
-    replica.machine.prefetch(command);
-    host.touch(replica.partition);
-    return entry.index;
+    const { dedup } = this.#replica.machine;
+    if (dedup.requests + this.#pending.size >= REQUESTS_REMEMBERED_MAX) return true;
+    if (dedup.has(client)) return false;
+    return this.#host.dedupFull || dedup.size + this.#pending.size >= SESSIONS_MAX;
   }
 
   #wait(index: number, waiter: Waiter): void {
@@ -205,82 +196,72 @@ export class WritePath {
     else waiters.push(waiter);
   }
 
-  #fail(
-    handle: RequestHandle,
-    code: ErrorCode,
-    outcome: Outcome,
-    message: string,
-    more: ErrorDetails = {},
-  ): void {
-    const { replica, host, epoch } = this.#leadership;
-    const details = { partition: replica.partition, epoch, ...more };
-    host.fail(handle, new RingkeepError(code, message, outcome, details));
+  #fail(handle: RequestHandle, code: ErrorCode, outcome: Outcome, text: string, more?: ErrorDetails): void {
+    this.#replica.fail(handle, code, text, outcome, { epoch: this.#leader.epoch, ...more });
   }
 
   /** The write is in effect; who has it only the next leader can tell. */
   #deposed(handle: RequestHandle, { index, epoch }: { index: number; epoch: number }): void {
-    this.#fail(handle, 'ACK_NOT_REACHED', 'applied', DEPOSED_BEFORE_ALL, { epoch, version: index });
+    const text = 'deposed before every voter had acknowledged';
+    this.#fail(handle, 'ACK_NOT_REACHED', 'applied', text, { epoch, version: index });
   }
 
   #refuse(handle: RequestHandle, code: ErrorCode, message: string, retryAfterMs?: number): void {
-    this.#fail(handle, code, 'not_applied', message, retryAfterMs === undefined ? {} : { retryAfterMs });
+    this.#fail(handle, code, 'not_applied', message, { retryAfterMs });
   }
+
+  // ---------------------------------------------------------------- session times
 
   /** Tells the timestamp of a committed entry; when that is old, appends one that only advances the log time first. */
   #tellTime(handle: RequestHandle): void {
-    const { replica, host } = this.#leadership;
-    const recent = host.wall - replica.machine.mark.logTime <= host.options.sessionWindowMs / 4;
-    if (recent && this.#leadership.serving) return this.#sendTime(handle);
-    if (!this.#leadership.hasQuorumContact()) {
+    const recent =
+      this.#host.wall - this.#replica.machine.mark.logTime <= this.#host.options.sessionWindowMs / 4;
+    if (recent && this.#leader.serving) return this.#sendTime(handle);
+    if (!this.#leader.hasQuorumContact()) {
       return this.#refuse(handle, 'NO_QUORUM', 'no quorum of voters answers', 250);
     }
-    if (host.diskFull) return this.#refuse(handle, 'DISK_FULL', 'the leader has no disk space', 1_000);
+    if (this.#host.diskFull) return this.#refuse(handle, 'DISK_FULL', 'the leader has no disk space', 1_000);
     this.#timeWaiters.push(handle);
-    if (this.#leadership.serving && !this.#tickPending) {
+    if (this.#leader.serving && !this.#tickPending) {
       this.#tickPending = true;
-      this.append('quorum', null, { kind: 'tick' });
+      this.#leader.append({ kind: 'tick' });
     }
   }
 
   /** A leader that has started again decides old entries first: a session of their time would be over at once. */
   #opensSessions({ epoch, timestamp }: Entry): boolean {
-    return epoch === this.#leadership.epoch || this.clock - timestamp <= SESSION_WINDOW_MS / 2;
+    return epoch === this.#leader.epoch || this.#leader.clock - timestamp <= SESSION_WINDOW_MS / 2;
   }
 
   #sendTime(handle: RequestHandle): void {
-    const { replica, host, epoch } = this.#leadership;
-    const { logTime } = replica.machine.mark;
-    const details = { partition: replica.partition, epoch, logTime };
-    host.fail(handle, new RingkeepError('SESSION_TIME', 'resend with this log time', 'not_applied', details));
+    const { logTime } = this.#replica.machine.mark;
+    this.#fail(handle, 'SESSION_TIME', 'not_applied', 'resend with this log time', { logTime });
   }
+
+  // ---------------------------------------------------------------- acknowledgements
 
   /** An entry was decided: answers those who wait for it. */
   decided(entry: Entry, result: WriteResult | null): void {
     if (entry.command.kind === 'tick') this.#tickPending = false;
-    if (this.#leadership.serving && this.#timeWaiters.length > 0 && this.#opensSessions(entry)) {
+    if (this.#leader.serving && this.#timeWaiters.length > 0 && this.#opensSessions(entry)) {
       for (const handle of this.#timeWaiters.splice(0)) this.#sendTime(handle);
     }
     if (entry.requestId !== null) this.#pending.delete(idKey(entry.requestId));
     const waiters = this.#waiters.get(entry.index);
     if (waiters === undefined || result === null) return;
     this.#waiters.delete(entry.index);
-    for (const waiter of waiters) this.#answer(waiter, result);
-  }
-
-  #answer(waiter: Waiter, result: WriteResult): void {
-    if (result.kind === 'duplicate') {
-      return this.#answerDuplicate(waiter, result.index, result.stored);
+    for (const waiter of waiters) {
+      if (result.kind === 'duplicate') this.#answerDuplicate(waiter, result.index, result.stored);
+      else this.#finish(waiter, result, false);
     }
-    this.#finish(waiter, result, false);
   }
 
   #answerDuplicate(waiter: Waiter, index: number, stored: boolean): void {
-    const { replica } = this.#leadership;
     if (!stored) {
-      const epoch = replica.log.epochAt(index) ?? 0;
+      const epoch = this.#replica.log.epochAt(index) ?? 0;
       return this.#finish(waiter, { kind: 'applied', index, epoch, counter: null }, true);
     }
-    replica.machine.readResult(waiter.id, (result) => {
+    this.#replica.machine.readResult(waiter.id, (result) => {
       if (result === null) {
         this.#fail(waiter.handle, 'SESSION_EXPIRED', 'unknown', 'the stored result of this request is gone');
       } else this.#finish(waiter, result, true);
@@ -293,12 +274,12 @@ export class WritePath {
       return this.#refuse(handle, result.code, 'the write was decided to have no effect');
     }
     if (result.kind === 'duplicate') return;
-    const onAll = ack === 'all' && this.#leadership.matchOfAll() >= result.index;
+    const onAll = ack === 'all' && this.#leader.matchOfAll() >= result.index;
     // A condition that did not hold has written nothing that voters could have.
     if (ack === 'all' && !onAll && result.kind === 'applied') {
       // A stored result may come back after the end.
-      if (this.#ended) return this.#deposed(handle, result);
-      this.#all.push({ ...waiter, index: result.index, result, duplicate });
+      if (!this.#leader.isCurrent) return this.#deposed(handle, result);
+      this.#all.push({ ...waiter, result, duplicate });
       return;
     }
     this.#succeed(waiter, result, onAll ? 'all' : 'quorum', duplicate);
@@ -307,17 +288,16 @@ export class WritePath {
   #succeed(
     { handle, unread }: Waiter,
     result: Extract<WriteResult, { kind: 'applied' | 'condition' }>,
-    durability: 'quorum' | 'all',
+    durability: Ack,
     duplicate: boolean,
   ): void {
-    const { replica, host, counters } = this.#leadership;
     const isCounted = unread === null && result.kind === 'applied' && result.counter !== null;
-    host.succeed(handle, {
-      partition: replica.partition,
-      epoch: result.kind === 'applied' ? result.epoch : this.#leadership.epoch,
+    this.#host.succeed(handle, {
+      partition: this.#replica.partition,
+      epoch: result.kind === 'applied' ? result.epoch : this.#leader.epoch,
       version: result.kind === 'applied' ? result.index : result.version,
       durability,
-      logTime: replica.machine.mark.logTime,
+      logTime: this.#replica.machine.mark.logTime,
       duplicate,
       counter: isCounted ? narrow(result.counter!) : 0,
       conditionFailed: result.kind === 'condition',
@@ -325,98 +305,84 @@ export class WritePath {
       // Those of a sub-counter are its leader's affair.
       items: unread === null ? (result.items ?? []).map(receiptItem) : [],
       repeated: result.repeated === true,
-      salts: unread === null ? null : counters.of(unread),
+      salts: unread === null ? null : (this.#leader.gate?.subCountersOf(unread) ?? null),
     });
   }
 
+  /** More is durable, here or at another replica: answers the writes at `leader` and at `all` that have waited for it. */
+  acknowledge(): void {
+    if (this.#early.length > 0) this.#acknowledgeEarly();
+    if (this.#all.length > 0) this.#acknowledgeAll();
+  }
+
   /** Answers `leader` writes up to the durable index, if a quorum has been heard of within the lease. */
-  durable(): void {
-    if (this.#early.length === 0) return;
-    const { replica, host, epoch } = this.#leadership;
-    if (host.now - this.#leadership.quorumContactAt() > LEADER_ACK_LEASE_MS) return;
+  #acknowledgeEarly(): void {
+    if (this.#host.now - this.#leader.quorumContactAt() > LEADER_ACK_LEASE_MS) return;
+    const { log } = this.#replica;
+    const { epoch } = this.#leader;
     let done = 0;
-    while (done < this.#early.length && this.#early[done]! <= replica.log.durableIndex) {
+    while (done < this.#early.length && this.#early[done]! <= log.durableIndex) {
       const index = this.#early[done++]!;
-      const waiters = this.#waiters.get(index);
-      if (waiters === undefined) continue;
-      const rest = waiters.filter((waiter) => !waiter.early);
-      for (const waiter of waiters) {
-        if (!waiter.early) continue;
-        const item = replica.log.at(index);
+      for (const waiter of this.#takeWaiters(index, ({ early }) => early)) {
+        const item = log.at(index);
         if (item !== undefined) item.answered = true;
-        host.succeed(waiter.handle, {
-          partition: replica.partition,
-          epoch,
-          version: index,
-          durability: 'leader',
-          logTime: replica.machine.mark.logTime,
-          duplicate: false,
-          counter: 0,
-          conditionFailed: false,
-          index,
-          items: [],
-          repeated: false,
-        });
+        this.#succeed(waiter, { kind: 'applied', index, epoch, counter: null }, 'leader', false);
       }
-      if (rest.length > 0) this.#waiters.set(index, rest);
-      else this.#waiters.delete(index);
     }
     this.#early.splice(0, done);
   }
 
-  /** Some replica has acknowledged more: answers `all` writes that every voter has now. */
-  matched(): void {
-    if (this.#all.length === 0) return;
-    const match = this.#leadership.matchOfAll();
+  /** Removes some of those who wait for an entry, and returns them. */
+  #takeWaiters(index: number, isTaken: (waiter: Waiter) => boolean): Waiter[] {
+    const waiters = this.#waiters.get(index) ?? [];
+    const rest = waiters.filter((waiter) => !isTaken(waiter));
+    if (rest.length > 0) this.#waiters.set(index, rest);
+    else this.#waiters.delete(index);
+    return waiters.filter(isTaken);
+  }
+
+  /** Answers `all` writes that every voter has now. */
+  #acknowledgeAll(): void {
+    const match = this.#leader.matchOfAll();
     const rest: AllWaiter[] = [];
     for (const waiter of this.#all) {
-      if (waiter.index <= match) this.#succeed(waiter, waiter.result, 'all', waiter.duplicate);
+      if (waiter.result.index <= match) this.#succeed(waiter, waiter.result, 'all', waiter.duplicate);
       else rest.push(waiter);
     }
     this.#all = rest;
   }
 
+  // ---------------------------------------------------------------- deadlines and the end
+
   /** Ends what is past its deadline. */
-  expire(): void {
-    const { now } = this.#leadership.host;
+  tick(): void {
+    const { now } = this.#host;
     this.#release();
-    const reachable = this.#leadership.hasQuorumContact();
+    const code = this.#leader.hasQuorumContact() ? 'DEADLINE_EXCEEDED' : 'NO_QUORUM';
+    const isLate = ({ handle }: Waiter): boolean => handle.deadline <= now;
     for (const [index, waiters] of this.#waiters) {
-      if (!waiters.some((waiter) => waiter.handle.deadline <= now)) continue;
-      const rest = waiters.filter((waiter) => waiter.handle.deadline > now);
-      for (const waiter of waiters) {
-        if (waiter.handle.deadline > now) continue;
-        const code = reachable ? 'DEADLINE_EXCEEDED' : 'NO_QUORUM';
-        this.#fail(waiter.handle, code, 'unknown', 'appended, but not committed in time');
-      }
-      if (rest.length > 0) this.#waiters.set(index, rest);
-      else this.#waiters.delete(index);
+      if (!waiters.some(isLate)) continue;
+      for (const { handle } of this.#takeWaiters(index, isLate))
+        this.#fail(handle, code, 'unknown', 'appended, but not committed in time');
     }
     this.#all = this.#all.filter((waiter) => {
       if (waiter.handle.deadline > now) return true;
-      const { match, voters } = this.#leadership.ackCount(waiter.index);
+      const { match, voters } = this.#leader.ackCount(waiter.result.index);
       const text = `${match} of ${voters} voters have it`;
       const { epoch } = waiter.result;
-      const receipt = { epoch, version: waiter.index, reached: match, voters };
+      const receipt = { epoch, version: waiter.result.index, reached: match, voters };
       this.#fail(waiter.handle, 'ACK_NOT_REACHED', 'applied', text, receipt);
       return false;
     });
     this.#timeWaiters = this.#timeWaiters.filter((handle) => {
       if (handle.deadline > now) return true;
-      const code = reachable ? 'DEADLINE_EXCEEDED' : 'NO_QUORUM';
       this.#refuse(handle, code, 'no entry was committed in time');
       return false;
     });
   }
 
-  /** Entries that somebody waits for, or that are undecided. */
-  get size(): number {
-    return this.#pending.size;
-  }
-
   /** The leadership ends: what was appended is unknown, what was decided is applied. */
   end(): void {
-    this.#ended = true;
     for (const waiters of this.#waiters.values()) {
       for (const waiter of waiters) {
         this.#fail(waiter.handle, 'NOT_LEADER', 'unknown', 'deposed before the write was committed');
@@ -432,4 +398,75 @@ export class WritePath {
     this.#all = [];
     this.#timeWaiters = [];
   }
+}
+
+// ---------------------------------------------------------------- from a request to a command
+
+/** What a request and an item of a batch have in common. */
+export type KeyOperation = Pick<Request, 'key' | 'condition' | 'put' | 'increment' | 'touch'> & {
+  readonly operation: Request['operation'] | BatchItem['operation'];
+};
+
+const ACKS: Record<AckLevel, Ack> = { ACK_LEADER: 'leader', ACK_QUORUM: 'quorum', ACK_ALL: 'all' };
+
+/** `keptMs`: how long idempotency keys are kept. */
+function commandOf(request: Request, clock: number, keptMs: number): Command {
+  const write = writeOf(request, clock);
+  const { idempotencyKey } = request;
+  if (idempotencyKey === undefined || idempotencyKey.byteLength === 0) return write;
+  const record = recordKey(idempotencyKey, request.keyspace, request.key);
+  return { kind: 'once', record, fingerprint: fingerprintOf(request), keptUntil: clock + keptMs, write };
+}
+
+function writeOf(request: Request, clock: number): WriteCommand {
+  const { keyspace, operation, batch, key, increment } = request;
+  if (request.saltIn) return subIncrement(request.saltSet!, userKey(keyspace, key), BigInt(increment!.delta));
+  if (operation !== 'batch') return keyCommand(request, keyspace, clock);
+  return {
+    kind: 'batch',
+    items: batch!.items.map((item) => keyCommand(item, keyspace, clock)),
+  };
+}
+
+/** What the fields of a request or of an item of a batch ask for. `clock`: the timestamp that the entry will have. */
+function keyCommand(asked: KeyOperation, keyspace: string, clock: number): KeyCommand {
+  const expiry = (ttlMs: number): number => (ttlMs === 0 ? 0 : clock + ttlMs);
+  const key = userKey(keyspace, asked.key);
+  const condition = conditionOf(asked.condition);
+  switch (asked.operation) {
+    case 'put': {
+      const { codec, value, ttlMs } = asked.put!;
+      return { kind: 'put', key, codec, expiresAt: expiry(ttlMs), value, condition };
+    }
+    case 'increment': {
+      const { delta, ttlMs } = asked.increment!;
+      return { kind: 'increment', key, delta: BigInt(delta), expiresAt: expiry(ttlMs) };
+    }
+    case 'touch':
+      return { kind: 'touch', key, expiresAt: expiry(asked.touch!.ttlMs), condition };
+    case 'check':
+      return { kind: 'check', key, condition };
+    default:
+      return { kind: 'delete', key, condition };
+  }
+}
+
+function conditionOf(condition: Request['condition']): Condition {
+  switch (condition?.kind) {
+    case 'CONDITION_ABSENT':
+      return { kind: 'absent' };
+    case 'CONDITION_EXISTS':
+      return { kind: 'exists' };
+    case 'CONDITION_VERSION':
+      return { kind: 'version', version: condition.version };
+    default:
+      return NO_CONDITION;
+  }
+}
+
+/** The level that a write asks for, or the default one; that is never below what tells the write's result. */
+function ackOf({ ack, keyspace }: Request, command: Command, host: Host): Ack {
+  if (ack !== 'ACK_DEFAULT') return ACKS[ack];
+  const level = ACKS[host.defaultAck(keyspace)];
+  return level === 'leader' && !isBlind(command) ? 'quorum' : level;
 }

@@ -145,7 +145,7 @@ describe('a scrub names', () => {
     const told = begin(cluster);
     cluster.advance(400);
     expect(a.replica.usable).toBe(false);
-    expect(a.replica.leadership).toBeNull();
+    expect(a.driver.leadership).toBeNull();
     expect(told()).toMatchObject({ state: 'SCRUB_DAMAGED', damaged: idsOf(a) });
   });
 
@@ -163,7 +163,7 @@ describe('a scrub names', () => {
     const cluster = bench(['a', 'b', 'c']);
     const { replica } = cluster.node('c');
     diverge(cluster.node('c'), 'other');
-    const { scrubs } = replica;
+    const { scrubs } = cluster.node('c').driver;
     // As if it had been restarted: it knows nothing of the scrub any more.
     scrubs.onMessage = () => {};
     const told = begin(cluster);
@@ -232,7 +232,7 @@ describe('a scrub is undecided', () => {
     cluster.advance(4_000);
     const scrubs = cluster.delivered.get('scrub');
     expect(scrubs).toBeGreaterThan(0);
-    cluster.node('c').replica.scrubs.close();
+    cluster.node('c').driver.scrubs.close();
     cluster.advance(5_000);
     expect(told().state).toBe('SCRUB_RUNNING');
     cluster.advance(30_000);

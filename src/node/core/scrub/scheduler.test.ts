@@ -8,13 +8,13 @@ class Reader {
   ready = true;
   private granted = 0;
   read = 0;
-  private readonly book: ScrubScheduler;
+  private readonly scheduler: ScrubScheduler;
   private readonly page: number | null;
 
-  constructor(book: ScrubScheduler, page: number | null = null) {
-    this.book = book;
+  constructor(scheduler: ScrubScheduler, page: number | null = null) {
+    this.scheduler = scheduler;
     this.page = page;
-    book.enter(this);
+    scheduler.enter(this);
   }
 
   grant(bytes: number): void {
@@ -26,22 +26,22 @@ class Reader {
     if (this.granted === 0) return;
     const bytes = this.page ?? this.granted;
     this.read += bytes;
-    this.book.read(this.granted, bytes);
+    this.scheduler.read(this.granted, bytes);
     this.granted = 0;
     this.ready = true;
   }
 }
 
 function readersOf(rate: number, pages: readonly (number | null)[]) {
-  const book = new ScrubScheduler({ boot: 1, scrubBytesPerSecond: rate }, new Map());
-  const readers = pages.map((page) => new Reader(book, page));
+  const scheduler = new ScrubScheduler({ boot: 1, scrubBytesPerSecond: rate }, () => new Map());
+  const readers = pages.map((page) => new Reader(scheduler, page));
   const run = (from: number, to: number): void => {
     for (let now = from; now < to; now += 20) {
-      book.tick(now);
+      scheduler.tick(now);
       for (const reader of readers) reader.tick();
     }
   };
-  return { book, readers, run, total: () => readers.reduce((sum, { read }) => sum + read, 0) };
+  return { scheduler, readers, run, total: () => readers.reduce((sum, { read }) => sum + read, 0) };
 }
 
 describe('the rate of scrubs', () => {
@@ -64,18 +64,18 @@ describe('the rate of scrubs', () => {
   });
 
   it('is kept by a pause after a row that is longer than a chunk', () => {
-    const { run, total, book } = readersOf(1024 * KIB, [8 * 1024 * KIB]);
+    const { run, total, scheduler } = readersOf(1024 * KIB, [8 * 1024 * KIB]);
     run(0, 7_900);
     expect(total()).toBe(8 * 1024 * KIB);
     run(7_900, 8_200);
     expect(total()).toBe(16 * 1024 * KIB);
-    expect(book.bytesRead).toBe(total());
+    expect(scheduler.bytesRead).toBe(total());
   });
 
   it('gives back what one that ends has not used', () => {
-    const { book, readers, run } = readersOf(64 * KIB, [null, null]);
-    book.tick(0);
-    book.leave(readers[0]!, 64 * KIB);
+    const { scheduler, readers, run } = readersOf(64 * KIB, [null, null]);
+    scheduler.tick(0);
+    scheduler.leave(readers[0]!, 64 * KIB);
     run(0, 20);
     expect(readers[1]!.read).toBe(64 * KIB);
   });
@@ -83,13 +83,13 @@ describe('the rate of scrubs', () => {
 
 describe('runs', () => {
   it('are forgotten, the oldest first, and one that is led elsewhere says so', () => {
-    const { book } = readersOf(1, []);
-    const first = book.begin([3]);
-    expect(book.tell(first)).toMatchObject([{ partition: 3, state: 'SCRUB_UNAVAILABLE' }]);
-    expect(book.tell(book.begin([3, 3, 3]))).toHaveLength(1);
-    expect(book.tell(first + 2)).toBeNull();
-    for (let more = 0; more < 64; more += 1) book.begin([]);
-    expect(book.tell(first + 1)).toBeNull();
-    expect(book.tell(first + 2)).toEqual([]);
+    const { scheduler } = readersOf(1, []);
+    const first = scheduler.begin([3]);
+    expect(scheduler.tell(first)).toMatchObject([{ partition: 3, state: 'SCRUB_UNAVAILABLE' }]);
+    expect(scheduler.tell(scheduler.begin([3, 3, 3]))).toHaveLength(1);
+    expect(scheduler.tell(first + 2)).toBeNull();
+    for (let more = 0; more < 64; more += 1) scheduler.begin([]);
+    expect(scheduler.tell(first + 1)).toBeNull();
+    expect(scheduler.tell(first + 2)).toEqual([]);
   });
 });

@@ -4,6 +4,7 @@
  * INVARIANT: over any time, what all scrubs of the node read is at most the rate times that, a tenth of a second's worth,
  * and the last page, which may hold one long row.
  */
+
 import {
   SCRUB_CHUNK_BYTES_MAX,
   SCRUB_CHUNK_BYTES_MIN,
@@ -12,7 +13,6 @@ import {
   TICK_MS,
 } from '../../../common/limits.ts';
 import { blankScrub, type PartitionScrub } from '../../../wire/protocol/index.ts';
-import type { Replica } from '../replication/replica.ts';
 
 /** Part of a second whose bytes may be read at once after a pause. */
 const BURST = 0.1;
@@ -25,6 +25,13 @@ export interface ScrubReader {
   readonly ready: boolean;
   /** Gives leave to read about so many bytes. */
   grant(bytes: number): void;
+}
+
+/** Who is asked for a scrub, by the partitions that are led here. */
+type LedPartitions = ReadonlyMap<number, { ask(): PartitionScrub }>;
+
+function notLed(partition: number): PartitionScrub {
+  return { ...blankScrub(partition), state: 'SCRUB_UNAVAILABLE', reason: 'this node does not lead it' };
 }
 
 /** What the scrubs of a node share. */
@@ -40,18 +47,18 @@ export class ScrubScheduler {
   #rounds = 0;
   /** What was asked for, by run; the statuses change as the rounds go on. */
   readonly #runs = new Map<number, readonly PartitionScrub[]>();
-  readonly #replicas: ReadonlyMap<number, Replica>;
+  readonly #led: () => LedPartitions;
   #nextRun: number;
 
   constructor(
     options: { readonly boot: number; readonly scrubBytesPerSecond: number },
-    replicas: ReadonlyMap<number, Replica>,
+    led: () => LedPartitions,
   ) {
     this.#rate = options.scrubBytesPerSecond;
     const perTick = (this.#rate * TICK_MS) / 1_000;
     this.#chunk = Math.floor(Math.min(SCRUB_CHUNK_BYTES_MAX, Math.max(SCRUB_CHUNK_BYTES_MIN, perTick)));
     this.#tokens = this.#chunk;
-    this.#replicas = replicas;
+    this.#led = led;
     this.#nextRun = options.boot * RUNS_PER_BOOT + 1;
   }
 
@@ -103,22 +110,14 @@ export class ScrubScheduler {
 
   /** Asks for a scrub of partitions, none: of all that are led here. Returns the number to ask with how it stands. */
   begin(partitions: readonly number[]): number {
-    const led = [...this.#replicas.values()].filter(({ leadership }) => leadership !== null);
-    const wanted = partitions.length > 0 ? new Set(partitions) : led.map(({ partition }) => partition);
+    const led = this.#led();
+    const wanted = partitions.length > 0 ? new Set(partitions) : led.keys();
     const run = this.#nextRun++;
-    this.#runs.set(
-      run,
-      Array.from(wanted, (partition) => this.#ask(partition)),
-    );
+    const scrubs = Array.from(wanted, (partition) => led.get(partition)?.ask() ?? notLed(partition));
+    this.#runs.set(run, scrubs);
     const [oldest] = this.#runs.keys();
     if (this.#runs.size > SCRUB_RUNS_MAX && oldest !== undefined) this.#runs.delete(oldest);
     return run;
-  }
-
-  #ask(partition: number): PartitionScrub {
-    const leadership = this.#replicas.get(partition)?.leadership;
-    if (leadership) return leadership.scrubs.ask();
-    return { ...blankScrub(partition), state: 'SCRUB_UNAVAILABLE', reason: 'this node does not lead it' };
   }
 
   /** How the scrubs of a run stand; null if it is not known. */

@@ -1,16 +1,17 @@
 /**
  * The replica's part of the scrub (DESIGN.md section 6): a log entry names an index; every replica that decides it hashes
  * its rows as of exactly that index, verifying every checksum on the way, and tells the leader; the leader compares
- * (scrub-round.ts). It finds what nobody reads: cold values that have rotted, and replicas that have diverged. How fast
- * it reads is for the node to say (scrub-book.ts).
+ * (round.ts). It finds what nobody reads: cold values that have rotted, and replicas that have diverged. How fast
+ * it reads is for the node to say (scheduler.ts).
  * INVARIANT: a replica that meets a damaged row is damaged, whatever the others say; its leader is told before.
  */
+
 import { NO_BYTES } from '../../../common/bytes.ts';
-import type { DiskError } from '../../../common/disk/disk.ts';
 import { SCRUB_NEWS_MS } from '../../../common/limits.ts';
 import { hashBytes } from '../../../common/native-hash.ts';
 import type { Scrub } from '../../../wire/protocol/index.ts';
-import type { StoreRow, StoreView } from '../../store.ts';
+import { keyAfter, type StoreRow, type StoreView } from '../../store.ts';
+import type { Replica } from '../replication/index.ts';
 import {
   DamagedRowError,
   relativeKey,
@@ -20,26 +21,18 @@ import {
   TABLE_RESULTS,
   TABLE_VALUES,
   verifyRow,
-} from '../state/layout.ts';
-import type { Replica } from '../replication/replica.ts';
-import type { ScrubReader } from './scheduler.ts';
-
-/** What a scrub tells its replica. */
-export interface ScrubberEvents {
-  /** All rows are fine. */
-  done(hash: string): void;
-  /** A row is not what was written. */
-  damaged(reason: string): void;
-  failed(error: DiskError): void;
-}
+} from '../state/index.ts';
+import type { ScrubRound } from './round.ts';
+import type { ScrubReader, ScrubScheduler } from './scheduler.ts';
 
 /** Hashes the values, results, expiries and starts of epochs of one replica at one index, a chunk at a time. */
-export class Scrubber implements ScrubReader {
+class Scrubber implements ScrubReader {
   readonly index: number;
   rows = 0;
   bytes = 0;
   readonly #replica: Replica;
-  readonly #events: ScrubberEvents;
+  readonly #scheduler: ScrubScheduler;
+  readonly #done: (hash: string) => void;
   /** What is left to read; the first one at present. */
   #ranges: { readonly from: Uint8Array; readonly to: Uint8Array }[];
   #view: StoreView | null = null;
@@ -50,10 +43,11 @@ export class Scrubber implements ScrubReader {
   #granted = 0;
 
   /** Call while the entry at `index` is the last decided one: the view is opened behind it. */
-  constructor(replica: Replica, index: number, events: ScrubberEvents) {
+  constructor(replica: Replica, scheduler: ScrubScheduler, index: number, done: (hash: string) => void) {
     this.#replica = replica;
     this.index = index;
-    this.#events = events;
+    this.#scheduler = scheduler;
+    this.#done = done;
     const { partition, machine } = replica;
     const { from } = storeRange(partition, machine.generation, TABLE_VALUES);
     const { to } = storeRange(partition, machine.generation, TABLE_RESULTS);
@@ -61,7 +55,7 @@ export class Scrubber implements ScrubReader {
       storeRange(partition, machine.generation, table),
     );
     this.#ranges = [{ from, to }, ...rest];
-    replica.host.scrubs.enter(this);
+    scheduler.enter(this);
     machine.openView(false, (error, _mark, view) => {
       if (error !== null || view === undefined) return;
       if (this.#closed) replica.host.store({ kind: 'closeView', view });
@@ -73,7 +67,7 @@ export class Scrubber implements ScrubReader {
     return this.#view !== null && !this.#reading && this.#granted === 0 && this.#ranges.length > 0;
   }
 
-  get under(): boolean {
+  get isRunning(): boolean {
     return !this.#closed;
   }
 
@@ -98,7 +92,7 @@ export class Scrubber implements ScrubReader {
         this.#reading = false;
         this.#account(granted, page?.rows ?? []);
         if (this.#closed) return;
-        if (error !== null) return this.#events.failed(error);
+        if (error !== null) return this.#replica.readFailed('a scrub', error);
         if (page !== undefined) this.#take(page.rows, page.more);
       },
     });
@@ -110,7 +104,7 @@ export class Scrubber implements ScrubReader {
     for (const { key, value } of rows) bytes += key.byteLength + value.byteLength;
     this.rows += rows.length;
     this.bytes += bytes;
-    this.#replica.host.scrubs.read(granted, bytes);
+    this.#scheduler.read(granted, bytes);
   }
 
   #take(rows: readonly StoreRow[], more: boolean): void {
@@ -118,18 +112,18 @@ export class Scrubber implements ScrubReader {
       for (const { key, value } of rows) this.#add(relativeKey(key), value);
     } catch (error) {
       if (!(error instanceof DamagedRowError)) throw error;
-      return this.#events.damaged(error.message);
+      return this.#replica.markDamaged(`found in a scrub: ${error.message}`);
     }
     const last = rows[rows.length - 1];
     const [range, ...rest] = this.#ranges;
     if (more && last !== undefined && range !== undefined) {
-      this.#ranges = [{ from: Buffer.concat([last.key, Buffer.of(0)]), to: range.to }, ...rest];
+      this.#ranges = [{ from: keyAfter(last.key), to: range.to }, ...rest];
       return;
     }
     this.#ranges = rest;
     if (rest.length > 0) return;
     this.close();
-    this.#events.done(Buffer.from(this.#hash).toString('hex'));
+    this.#done(Buffer.from(this.#hash).toString('hex'));
   }
 
   /** Chained row by row: the pages that a store makes differ between replicas. */
@@ -145,7 +139,7 @@ export class Scrubber implements ScrubReader {
     if (this.#closed) return;
     this.#closed = true;
     const { host } = this.#replica;
-    host.scrubs.leave(this, this.#granted);
+    this.#scheduler.leave(this, this.#granted);
     if (this.#view !== null) host.store({ kind: 'closeView', view: this.#view });
     this.#view = null;
   }
@@ -154,11 +148,16 @@ export class Scrubber implements ScrubReader {
 /** The scrubs of one replica: at most one at a time, the newest. */
 export class ReplicaScrubs {
   readonly #replica: Replica;
+  readonly #scheduler: ScrubScheduler;
+  readonly #round: () => ScrubRound | null;
   #scrubber: Scrubber | null = null;
   #newsAt = 0;
 
-  constructor(replica: Replica) {
+  /** `round`: that of this replica's own leadership; null while it follows. */
+  constructor(replica: Replica, scheduler: ScrubScheduler, round: () => ScrubRound | null) {
     this.#replica = replica;
+    this.#scheduler = scheduler;
+    this.#round = round;
   }
 
   /** The entry at `index` was just decided. */
@@ -166,18 +165,16 @@ export class ReplicaScrubs {
     const { host } = this.#replica;
     this.close();
     this.#newsAt = host.now + SCRUB_NEWS_MS;
-    this.#scrubber = new Scrubber(this.#replica, index, {
-      done: (hash) => this.#tell({ index, hash }),
-      damaged: (reason) => this.#replica.markDamaged(`found in a scrub: ${reason}`),
-      failed: (error) => this.#replica.readFailed('a scrub', error),
-    });
+    this.#scrubber = new Scrubber(this.#replica, this.#scheduler, index, (hash) =>
+      this.#tell({ index, hash }),
+    );
   }
 
   tick(): void {
     const scrubber = this.#scrubber;
     const { host } = this.#replica;
     if (scrubber === null) return;
-    if (scrubber.under && host.now >= this.#newsAt) {
+    if (scrubber.isRunning && host.now >= this.#newsAt) {
       this.#newsAt = host.now + SCRUB_NEWS_MS;
       this.#tell({ underWay: scrubber.index });
     }
@@ -186,25 +183,27 @@ export class ReplicaScrubs {
 
   /** The replica is about to stop counting, whoever has found the damage: the scrub need not wait for its hash. */
   metDamage(): void {
-    if (this.#scrubber?.under === true) this.#tell({ index: this.#scrubber.index, damaged: true });
+    if (this.#scrubber?.isRunning === true) this.#tell({ index: this.#scrubber.index, damaged: true });
     this.close();
   }
 
   #tell(news: Partial<Scrub>): void {
     const replica = this.#replica;
-    const { meta, leadership, host, partition, currentLeader } = replica;
+    const { meta, currentLeader } = replica;
     const { rows = 0, bytes = 0 } = this.#scrubber ?? {};
     const scrub = { index: 0, hash: '', damaged: false, underWay: 0, rows, bytes, ...news };
-    if (leadership !== null) return leadership.scrubs.answer(meta.replica, scrub);
+    const round = this.#round();
+    if (round !== null) return round.answer(meta.replica, scrub);
     if (currentLeader === null || !replica.promiseDurable) return;
-    host.send(partition, meta.promiseEpoch, meta.replica, currentLeader, { body: 'scrub', scrub });
+    replica.send(currentLeader, meta.promiseEpoch, { body: 'scrub', scrub });
   }
 
   /** Takes a follower's news as leader, and the leader's verdict as follower. */
   onMessage(from: string, epoch: number, scrub: Scrub): void {
-    const { meta, leadership, currentLeader } = this.#replica;
+    const { meta, currentLeader } = this.#replica;
     if (epoch !== meta.promiseEpoch) return;
-    if (leadership !== null) return leadership.scrubs.answer(from, scrub);
+    const round = this.#round();
+    if (round !== null) return round.answer(from, scrub);
     if (!scrub.damaged || from !== currentLeader?.id || this.#scrubber?.index !== scrub.index) return;
     this.#replica.markDamaged(`its rows at ${scrub.index} differ from those of a quorum`);
   }

@@ -122,7 +122,7 @@ it('a follower of 1 that is started again in the middle is waited for for a stat
   const cluster = bench({ c: 1 }, SLOW);
   const told = begin(cluster);
   cluster.advance(4_000);
-  cluster.node('c').replica.scrubs.close();
+  cluster.node('c').driver.scrubs.close();
   cluster.advance(40_000);
   expect(told().state).toBe('SCRUB_RUNNING');
   cluster.advance(100_000);

@@ -1,15 +1,36 @@
 /** What readers are told of stored values, and of reads that fail. */
+
+import { NO_BYTES } from '../../../common/bytes.ts';
 import type { DiskError } from '../../../common/disk/disk.ts';
 import { RingkeepError } from '../../../common/errors.ts';
 import { CODEC_COUNTER } from '../../../common/text.ts';
+import type { Value } from '../../../wire/protocol/index.ts';
+import { countOf } from './apply.ts';
 import type { StoredValue } from './layout.ts';
 import { LostKeyError, lostRefusal } from './lost-keys.ts';
 
 /** The bytes and codec that a reader is shown. */
 export function shown(stored: StoredValue): { value: Uint8Array; codec: number } {
   if (stored.kind === 'value') return { value: stored.value, codec: stored.codec };
-  const count = Buffer.from(stored.value).readBigInt64LE(0);
-  return { value: Buffer.from(String(count)), codec: CODEC_COUNTER };
+  return { value: Buffer.from(String(countOf(stored))), codec: CODEC_COUNTER };
+}
+
+const ABSENT = {
+  found: false,
+  value: NO_BYTES,
+  codec: 0,
+  version: 0,
+  epoch: 0,
+  expiresAt: 0,
+  stalenessMs: 0,
+};
+
+/** What a reader is shown who is known to see everything up to `seenIndex`. */
+export function answerOf(stored: StoredValue | null, partition: number, seenIndex: number): Value {
+  if (stored === null) return { ...ABSENT, partition, seenIndex };
+  const { version, epoch, expiresAt } = stored;
+  const { value, codec } = shown(stored);
+  return { found: true, value, codec, version, epoch, partition, expiresAt, seenIndex, stalenessMs: 0 };
 }
 
 /** Stored bytes that a client asked for are bad. */

@@ -1,16 +1,18 @@
 /**
- * What a client's command does to the value of its key: a pure function of the command, its place in the log and the current value,
- * so that every replica decides the same.
+ * What a client's write does to the values of its keys: conditions, counters, batches, idempotency keys. A function of the command,
+ * its place in the log and the current values, so that every replica decides the same. A new condition is evaluated in `holds`.
  */
+
 import { assert, type ErrorCode } from '../../../common/errors.ts';
 import { CODEC_COUNTER, isInt64, parseCounter } from '../../../common/text.ts';
-import { type Command, type KeyCommand, keyCommands } from './entry.ts';
+import { type Command, type Entry, isSaltCommand, type KeyCommand, keyCommands } from './entry.ts';
+import { encodeRecord, repeat } from './idempotency.ts';
 import type { StoredValue } from './layout.ts';
 import type { ItemResult, WriteResult } from './result.ts';
-import { isSaltCommand, saltKeys } from './sub-rows.ts';
+import { saltKeys } from './sub-rows.ts';
 
 /** What a command comes to. */
-export type Outcome =
+export type Decision =
   /** The key holds `stored` from now on; null: nothing. `counter`: what an increment has made. */
   | { readonly kind: 'write'; readonly stored: StoredValue | null; readonly counter: bigint | null }
   /** Nothing changes; `version` is the current one, 0 when absent. */
@@ -19,16 +21,59 @@ export type Outcome =
   | { readonly kind: 'condition'; readonly version: number }
   | { readonly kind: 'refused'; readonly code: ErrorCode };
 
+/** The values that a write is applied to. */
+export interface Values {
+  /** What a key holds that `needsOf` has named; null: nothing. */
+  current(key: Uint8Array): StoredValue | null;
+  write(key: Uint8Array, stored: StoredValue | null): void;
+}
+
+/** Applies the entry of a client's request that has not been applied before. */
+export function applyRequest({ command, index, epoch }: Entry, values: Values): WriteResult {
+  if (command.kind !== 'once') return applyWrite(command, index, epoch, values);
+  const { record, fingerprint, keptUntil } = command;
+  const before = values.current(record);
+  if (before !== null) return repeat(before.value, fingerprint);
+  const result = applyWrite(command.write, index, epoch, values);
+  // What was refused has no effect, and may be tried again.
+  if (result.kind === 'refused') return result;
+  const value = encodeRecord(fingerprint, result);
+  values.write(record, { kind: 'value', codec: 0, value, version: index, epoch, expiresAt: keptUntil });
+  return result;
+}
+
+function applyWrite(command: Command, index: number, epoch: number, values: Values): WriteResult {
+  if (command.kind === 'batch') return applyBatch(command.items, index, epoch, values);
+  assert('key' in command, 'a request of a client works on keys');
+  const decision = decide(command, index, epoch, currentFor(command, values));
+  if (decision.kind === 'write') values.write(command.key, decision.stored);
+  return resultOf(decision, index, epoch);
+}
+
+/** Carries out all commands of a batch or none. */
+function applyBatch(items: readonly KeyCommand[], index: number, epoch: number, values: Values): WriteResult {
+  const decisions = items.map((item) => decide(item, index, epoch, currentFor(item, values)));
+  const result = resultOfBatch(items, decisions, index, epoch);
+  if (result.kind !== 'applied') return result;
+  for (const [at, decision] of decisions.entries())
+    if (decision.kind === 'write') values.write(items[at]!.key, decision.stored);
+  return result;
+}
+
+function currentFor(command: KeyCommand, values: Values): StoredValue | null {
+  return depends(command) ? values.current(command.key) : null;
+}
+
 /**
  * Decides a command at its place in the log. `current` is what its key holds, null when absent; it is looked at only for commands
  * that `depends` on it, and its bytes only for those that `needsOf` wants whole.
  */
-export function execute(
+export function decide(
   command: KeyCommand,
   index: number,
   epoch: number,
   current: StoredValue | null,
-): Outcome {
+): Decision {
   if ('condition' in command && !holds(command, current)) {
     return { kind: 'condition', version: current?.version ?? 0 };
   }
@@ -58,7 +103,7 @@ export function execute(
   }
 }
 
-function write(stored: StoredValue | null): Outcome {
+function write(stored: StoredValue | null): Decision {
   return { kind: 'write', stored, counter: null };
 }
 
@@ -100,39 +145,39 @@ function counterOfDigits(digits: Uint8Array): Content {
 }
 
 /** The result of a write of one key. */
-export function resultOf(outcome: Outcome, index: number, epoch: number): WriteResult {
-  if (outcome.kind === 'refused') return outcome;
-  if (outcome.kind === 'condition') return { kind: 'condition', index, version: outcome.version };
-  return { kind: 'applied', index, epoch, counter: outcome.kind === 'write' ? outcome.counter : null };
+function resultOf(decision: Decision, index: number, epoch: number): WriteResult {
+  if (decision.kind === 'refused') return decision;
+  if (decision.kind === 'condition') return { kind: 'condition', index, version: decision.version };
+  return { kind: 'applied', index, epoch, counter: decision.kind === 'write' ? decision.counter : null };
 }
 
 /** The result of a batch: applied only if no condition fails and nothing is refused. */
-export function resultOfBatch(
+function resultOfBatch(
   items: readonly KeyCommand[],
-  outcomes: readonly Outcome[],
+  decisions: readonly Decision[],
   index: number,
   epoch: number,
 ): WriteResult {
-  if (outcomes.some(({ kind }) => kind === 'condition')) {
-    const results = outcomes.map((outcome): ItemResult => {
-      const failed = outcome.kind === 'condition';
-      return { failed, version: failed ? outcome.version : 0, counter: null };
+  if (decisions.some(({ kind }) => kind === 'condition')) {
+    const results = decisions.map((decision): ItemResult => {
+      const failed = decision.kind === 'condition';
+      return { failed, version: failed ? decision.version : 0, counter: null };
     });
     return { kind: 'condition', index, version: 0, items: results };
   }
-  const refused = outcomes.find((outcome) => outcome.kind === 'refused');
+  const refused = decisions.find((decision) => decision.kind === 'refused');
   if (refused !== undefined) return refused;
   const applied = { kind: 'applied', index, epoch, counter: null } as const;
   if (!items.some(depends)) return applied;
-  return { ...applied, items: outcomes.map((outcome) => itemOf(outcome, index)) };
+  return { ...applied, items: decisions.map((decision) => itemOf(decision, index)) };
 }
 
-function itemOf(outcome: Outcome, index: number): ItemResult {
-  if (outcome.kind !== 'write') {
-    assert(outcome.kind === 'keep', 'every command of the batch has been carried out');
-    return { failed: false, version: outcome.version, counter: null };
+function itemOf(decision: Decision, index: number): ItemResult {
+  if (decision.kind !== 'write') {
+    assert(decision.kind === 'keep', 'every command of the batch has been carried out');
+    return { failed: false, version: decision.version, counter: null };
   }
-  return { failed: false, version: outcome.stored === null ? 0 : index, counter: outcome.counter };
+  return { failed: false, version: decision.stored === null ? 0 : index, counter: decision.counter };
 }
 
 /** A value that has to be known for a decision; `whole`: with its bytes. */
@@ -144,7 +189,7 @@ export interface Need {
 const NO_NEEDS: readonly Need[] = [];
 
 /** Whether what a command on one key does depends on the value that is there. */
-export function depends(command: KeyCommand): boolean {
+function depends(command: KeyCommand): boolean {
   return command.kind === 'increment' || command.kind === 'touch' || command.condition.kind !== 'none';
 }
 
@@ -163,4 +208,26 @@ export function needsOf(command: Command): readonly Need[] {
 export function isBlind(command: Command): boolean {
   if ('key' in command) return !depends(command);
   return command.kind !== 'once' && !keyCommands(command).some(depends);
+}
+
+/** The user keys whose values a command may change. */
+export function touchedKeys(command: Command): readonly Uint8Array[] {
+  if ('key' in command) return [command.key];
+  if (command.kind === 'expireKeys') return command.due.map(({ key }) => key);
+  if (isSaltCommand(command)) return saltKeys(command);
+  return keyCommands(command)
+    .filter(({ kind }) => kind !== 'check')
+    .map(({ key }) => key);
+}
+
+const WITHOUT_EFFECTS: ReadonlySet<Command['kind']> = new Set([
+  'establish',
+  'tick',
+  'scrub',
+  'expireSessions',
+]);
+
+/** Whether an entry says by itself what it does, unless it is refused. */
+export function isEvident({ command, requestId }: Entry): boolean {
+  return requestId === null ? WITHOUT_EFFECTS.has(command.kind) : isBlind(command);
 }

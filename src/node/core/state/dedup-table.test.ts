@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { RequestId } from './entry.ts';
 import { type DedupLimits, DedupTable } from './dedup-table.ts';
+import type { RequestId } from './entry.ts';
 
 const LIMITS: DedupLimits = { windowMs: 1_000, sequencesMax: 8, sessionsMax: 3 };
 const id = (client: string, sequence: number, lowWater = 1, sessionTime = 100): RequestId => ({
@@ -37,7 +37,7 @@ describe('the deduplication table', () => {
           expect(released.toSorted((a, b) => a - b)).toEqual(stored.toSorted((a, b) => a - b));
           const kept = sequences.filter((sequence) => sequence >= lowWater).length + 1;
           expect(table.requests).toBe(kept);
-          expect(DedupTable.decode(table.encode(61), LIMITS).sessions.requests).toBe(kept);
+          expect(DedupTable.decode(table.encode(61), LIMITS).dedup.requests).toBe(kept);
           for (const sequence of sequences) {
             const { kind } = table.lookup(id('a', sequence, lowWater), 170);
             expect(kind).toBe(sequence < lowWater ? 'expired' : 'seen');
@@ -96,7 +96,7 @@ describe('the deduplication table', () => {
     const table = new DedupTable(LIMITS);
     table.record(id('a', 5, 2), 40, true, 300);
     table.record(id('b', 1), 41, false, 310);
-    const { sessions, index } = DedupTable.decode(table.encode(41), LIMITS);
+    const { dedup: sessions, index } = DedupTable.decode(table.encode(41), LIMITS);
     expect(index).toBe(41);
     for (const request of [id('a', 5, 2), id('a', 1), id('a', 3), id('b', 1), id('c', 1)]) {
       expect(sessions.lookup(request, 320)).toEqual(table.lookup(request, 320));

@@ -9,6 +9,7 @@
  * of the same client begins after that; hence a retry whose session has expired is refused, also when another request
  * of the client has opened a new one meanwhile, and nothing takes effect twice (G4).
  */
+
 import { Packr } from 'msgpackr';
 import { SESSION_SEQUENCES_MAX, SESSIONS_MAX } from '../../../common/limits.ts';
 import type { Entry, RequestId } from './entry.ts';
@@ -176,20 +177,20 @@ export class DedupTable {
   }
 
   /** Decodes what `encode` made. */
-  static decode(bytes: Uint8Array, limits: DedupLimits): { sessions: DedupTable; index: number } {
+  static decode(bytes: Uint8Array, limits: DedupLimits): { dedup: DedupTable; index: number } {
     const [format, index, rows] = packr.unpack(bytes) as [
       number,
       number,
       [Buffer, number, number, number, number[]][],
     ];
     if (format !== 1) throw new Error(`deduplication table with format ${format}`);
-    const sessions = new DedupTable(limits);
+    const dedup = new DedupTable(limits);
     for (const [client, lowWater, lastUse, openedAt, flat] of rows) {
       const seen = new Map<number, number>();
       for (let i = 0; i < flat.length; i += 2) seen.set(flat[i]!, flat[i + 1]!);
-      sessions.#sessions.set(client.toString('latin1'), { lowWater, lastUse, openedAt, seen });
-      sessions.#remembered += seen.size;
+      dedup.#sessions.set(client.toString('latin1'), { lowWater, lastUse, openedAt, seen });
+      dedup.#remembered += seen.size;
     }
-    return { sessions, index };
+    return { dedup, index };
   }
 }

@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { entries } from '../../../../test/support/entry-arbitraries.ts';
+import { touchedKeys } from './apply.ts';
 import {
   decodeEntry,
   type Entry,
@@ -8,7 +9,6 @@ import {
   FINGERPRINT_BYTES,
   NO_CONDITION,
   peekEntry,
-  touchedKeys,
   UnknownEntryError,
 } from './entry.ts';
 

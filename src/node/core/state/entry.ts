@@ -29,10 +29,11 @@
  *                        nested     u32 length of what follows, u8 command, u8 condition, u64 its version, body
  *   A key is the store's user key: u8 keyspace length, keyspace, key (layout.ts).
  */
+
 import { asBuffer, readU64, writeU64 } from '../../../common/bytes.ts';
 import { assert } from '../../../common/errors.ts';
+import type { DueKey } from './layout.ts';
 import { type CounterSet, decodeSet, encodeSet, type SaltSet, setBytes } from './salt-sets.ts';
-import { isSaltCommand, saltKeys } from './sub-rows.ts';
 
 const FORMAT = 1;
 const HEADER_BYTES = 28;
@@ -124,7 +125,7 @@ export type Command =
   | { readonly kind: 'scrub' }
   | WriteCommand
   | {
-      /** A write that takes effect unless `record` says that it has before (once.ts). */
+      /** A write that takes effect unless `record` says that it has before (idempotency.ts). */
       readonly kind: 'once';
       readonly record: Uint8Array;
       /** Of the request, 8 bytes: another one under the same record is refused. */
@@ -159,12 +160,6 @@ export type Command =
   | { readonly kind: 'expireSessions'; readonly before: number }
   | { readonly kind: 'expireKeys'; readonly due: readonly DueKey[] };
 
-/** A key whose value is to go if it still expires at that time. */
-export interface DueKey {
-  readonly key: Uint8Array;
-  readonly expiresAt: number;
-}
-
 /** One log entry. */
 export interface Entry {
   readonly epoch: number;
@@ -175,21 +170,19 @@ export interface Entry {
   readonly command: Command;
 }
 
+/** What is appended about salted keys, and about sub-counters. */
+export type SaltCommand = Extract<Command, { kind: 'salt' | 'fold' | 'sub' }>;
+
+/** Whether a command is of those. */
+export function isSaltCommand(command: Command): command is SaltCommand {
+  return command.kind === 'salt' || command.kind === 'fold' || command.kind === 'sub';
+}
+
 /** The commands on single keys that a command consists of. */
 export function keyCommands(command: Command): readonly KeyCommand[] {
   if (command.kind === 'once') return keyCommands(command.write);
   if (command.kind === 'batch') return command.items;
   return 'key' in command ? [command] : [];
-}
-
-/** The user keys whose values a command may change. */
-export function touchedKeys(command: Command): readonly Uint8Array[] {
-  if ('key' in command) return [command.key];
-  if (command.kind === 'expireKeys') return command.due.map(({ key }) => key);
-  if (isSaltCommand(command)) return saltKeys(command);
-  return keyCommands(command)
-    .filter(({ kind }) => kind !== 'check')
-    .map(({ key }) => key);
 }
 
 /** Thrown for bytes that this version does not understand: the replica must stop, not skip. */
@@ -204,6 +197,7 @@ function bodyBytes(command: Command): number {
     case 'put':
       return 4 + command.key.byteLength + 9 + command.value.byteLength;
     case 'delete':
+    case 'check':
       return 4 + command.key.byteLength;
     case 'increment':
       return 4 + command.key.byteLength + 16;
@@ -213,8 +207,6 @@ function bodyBytes(command: Command): number {
       return 8;
     case 'expireKeys':
       return command.due.reduce((sum, { key }) => sum + 12 + key.byteLength, 0);
-    case 'check':
-      return 4 + command.key.byteLength;
     case 'salt':
       return 4 + command.salted.byteLength + setBytes(command.set);
     case 'sub':

@@ -3,6 +3,7 @@
  * entry was whose log it has not, or has no more.
  * INVARIANT: a function of the decided log alone; the same on every replica that has decided as far.
  */
+
 import { asBuffer, readU64, writeU64 } from '../../../common/bytes.ts';
 import { assert } from '../../../common/errors.ts';
 import { EPOCH_STARTS_MAX } from '../../../common/limits.ts';
@@ -26,14 +27,7 @@ export class EpochStarts {
 
   /** The epoch of a decided entry; undefined when it is from before all epochs that are known. */
   epochAt(index: number): number | undefined {
-    let low = 0;
-    let high = this.#starts.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (this.#starts[middle]!.index <= index) low = middle + 1;
-      else high = middle;
-    }
-    return this.#starts[low - 1]?.epoch;
+    return this.#starts.findLast((start) => start.index <= index)?.epoch;
   }
 
   /** The epoch of the last decided entry; 0: none is decided. */

@@ -4,6 +4,7 @@
  * that no client can name, so they are stored, expired and sent along like all others.
  * INVARIANT: a record and the effects that it tells of are of one entry.
  */
+
 import { asBuffer } from '../../../common/bytes.ts';
 import { hashTag } from '../../../common/hash.ts';
 import { hashBytes } from '../../../common/native-hash.ts';

@@ -4,10 +4,10 @@
  *
  *   key     u32 BE partition | u32 BE generation | u8 table | row key
  *   tables  1 values    row key = user key: u8 keyspace length, keyspace, key; behind all of these, from 0xff on, records of
- *                       idempotency keys (once.ts) and sub-counters (sub-rows.ts)
+ *                       idempotency keys (idempotency.ts) and sub-counters (sub-rows.ts)
  *           2 results   row key = client id (16), u64 BE sequence: outcome of a write that was not blind
  *           3 meta      row key empty: applied index, its epoch, log time; where keys are salted, these (salt-sets.ts)
- *           4 sessions  row key empty: the deduplication table as of an index
+ *           4 dedup     row key empty: the deduplication table as of an index
  *           5 expiries  row key = u64 BE expires at, user key; no bytes. One for every value that expires, and for some that
  *                       were overwritten since: they go when their time has come
  *           6 epochs    row key empty: where each of the last epochs begins (epoch-starts.ts)
@@ -19,9 +19,9 @@
  *           | u64 version | u64 epoch | u64 expires at | bytes (a counter: i64)
  *   The CRC covers everything else and the row key, so that a value under a wrong key is found too.
  */
+
 import { asBuffer, NO_BYTES, readU64, writeU64 } from '../../../common/bytes.ts';
 import { crc32c, crc32cBetween } from '../../../common/crc32c.ts';
-import type { DueKey } from './entry.ts';
 
 export const TABLE_VALUES = 1;
 export const TABLE_RESULTS = 2;
@@ -87,6 +87,11 @@ export function generationOf(key: Uint8Array): number {
   return asBuffer(key).readUInt32BE(4);
 }
 
+/** The part of a store key behind its table. */
+export function rowKey(key: Uint8Array): Uint8Array {
+  return key.subarray(PREFIX_BYTES);
+}
+
 /** Puts a relative key under another partition copy. */
 export function absoluteKey(partition: number, generation: number, relative: Uint8Array): Buffer {
   const buffer = Buffer.allocUnsafe(8 + relative.byteLength);
@@ -102,22 +107,19 @@ export function storeRange(
   generation: number,
   table?: number,
 ): { from: Buffer; to: Buffer } {
-  const from = Buffer.alloc(table === undefined ? 8 : 9);
-  const to = Buffer.alloc(from.byteLength);
-  for (const bound of [from, to]) {
-    bound.writeUInt32BE(partition, 0);
-    bound.writeUInt32BE(generation, 4);
-  }
-  if (table === undefined) to.writeUInt32BE(generation + 1, 4);
-  else {
-    from[8] = table;
-    to[8] = table + 1;
-  }
-  return { from, to };
+  if (table === undefined)
+    return {
+      from: absoluteKey(partition, generation, NO_BYTES),
+      to: absoluteKey(partition, generation + 1, NO_BYTES),
+    };
+  return {
+    from: storeKey(partition, generation, table, NO_BYTES),
+    to: storeKey(partition, generation, table + 1, NO_BYTES),
+  };
 }
 
 /** The range of the values of one copy of a partition that clients can name. */
-export function valueRange(partition: number, generation: number): { from: Buffer; to: Buffer } {
+function valueRange(partition: number, generation: number): { from: Buffer; to: Buffer } {
   const { from } = storeRange(partition, generation, TABLE_VALUES);
   return { from, to: storeKey(partition, generation, TABLE_VALUES, Buffer.of(RECORD_MARK)) };
 }
@@ -128,6 +130,12 @@ export function resultRow(client: string, sequence: number): Buffer {
   buffer.write(client, 0, 16, 'latin1');
   buffer.writeBigUInt64BE(BigInt(sequence), 16);
   return buffer;
+}
+
+/** A key whose value is to go if it still expires at that time. */
+export interface DueKey {
+  readonly key: Uint8Array;
+  readonly expiresAt: number;
 }
 
 /** Row key of a value's time to expire: in the order of these times. */
@@ -165,12 +173,7 @@ export function encodeValue(row: Uint8Array, stored: StoredValue): Buffer {
 export function decodeValue(row: Uint8Array, bytes: Uint8Array): StoredValue {
   const buffer = asBuffer(bytes);
   const kind = KINDS[buffer[1] ?? 0];
-  if (
-    buffer.byteLength < VALUE_HEADER_BYTES ||
-    buffer[0] !== VALUE_FORMAT ||
-    kind === undefined ||
-    kind === ''
-  ) {
+  if (buffer.byteLength < VALUE_HEADER_BYTES || buffer[0] !== VALUE_FORMAT || !kind) {
     throw new DamagedRowError('a value row has no valid header');
   }
   const expected = buffer.readUInt32LE(4);

@@ -5,6 +5,7 @@
  * INVARIANT: entries in memory are contiguous up to lastIndex; lsns rise with the index; durableIndex covers exactly
  * the entries whose lsn is fsynced; nothing at or below commitIndex is ever truncated.
  */
+
 import { assert } from '../../../common/errors.ts';
 import type { WalAppend } from '../../wal/types.ts';
 import { decodeEntry, type Entry, keyCommands } from './entry.ts';
@@ -135,7 +136,7 @@ export class ReplicaLog {
 
   /** The epoch of an entry, or of the base; undefined above the end or below what is known. */
   epochAt(index: number): number | undefined {
-    if (index > this.lastIndex || index < this.#epochs[0]!.index) return undefined;
+    if (index > this.lastIndex) return undefined;
     for (let i = this.#epochs.length - 1; i >= 0; i--) {
       if (this.#epochs[i]!.index <= index) return this.#epochs[i]!.epoch;
     }
@@ -144,10 +145,7 @@ export class ReplicaLog {
 
   /** The first known index of the epoch that the entry at `index` belongs to. */
   epochStart(index: number): number {
-    for (let i = this.#epochs.length - 1; i >= 0; i--) {
-      if (this.#epochs[i]!.index <= index) return this.#epochs[i]!.index;
-    }
-    return this.#epochs[0]!.index;
+    return (this.#epochs.findLast((change) => change.index <= index) ?? this.#epochs[0]!).index;
   }
 
   /** Puts recovered, durable entries back into memory; they must end at lastIndex. Throws `UnknownEntryError`. */
@@ -211,6 +209,11 @@ export class ReplicaLog {
   /** The item at `index` when it is in memory. */
   at(index: number): LogItem | undefined {
     return this.#items[index - this.firstInMemory];
+  }
+
+  /** The entries above `index`, which must all be in memory. */
+  *entriesAbove(index: number): Iterable<Entry> {
+    for (let at = index + 1; at <= this.lastIndex; at++) yield entryOf(this.at(at)!);
   }
 
   /** Items from `from` on, up to about `bytesMax` bytes and `countMax` items, at least one; all must be in memory. */

@@ -4,15 +4,16 @@
  * INVARIANT: until they are given up, none of them is called absent, and none is shown unless it was written since.
  * INVARIANT: a write that depends on one is refused before it is appended: decisions still depend on log and store alone.
  */
+
 import { asBuffer } from '../../../common/bytes.ts';
 import type { KeyPlace, LostRange } from '../../../common/damage.ts';
 import { DiskError } from '../../../common/disk/disk.ts';
 import { RingkeepError } from '../../../common/errors.ts';
 import type { RowRange } from '../../store.ts';
 import type { LostKeys, ReplicaMeta } from '../../wal/types.ts';
-import type { Command } from './entry.ts';
 import { needsOf } from './apply.ts';
-import { relativeKey, splitUserKey, versionOf } from './layout.ts';
+import type { Command } from './entry.ts';
+import { rowKey, splitUserKey, versionOf } from './layout.ts';
 import type { StoreRead } from './store-queue.ts';
 
 /** Every key: `g` lies behind all hexadecimal digits. */
@@ -46,13 +47,13 @@ export function hasLostKeys({ lost }: ReplicaMeta, range: RowRange): boolean {
 }
 
 /** Tells whether what a command does depends on a lost key. */
-export function needsLostKey({ lost }: ReplicaMeta, command: Command): boolean {
-  return lost !== undefined && needsOf(command).some(({ key }) => isLost(lost, key));
+export function needsLostKey(lost: readonly LostKeys[], command: Command): boolean {
+  return needsOf(command).some(({ key }) => isLost(lost, key));
 }
 
 /** Returns the read of a value such that it ends with `LostKeyError` where the store's answer says nothing. */
 export function unlessLost({ lost, baseIndex }: ReplicaMeta, read: StoreRead): StoreRead {
-  if (lost === undefined || !isLost(lost, relativeKey(read.key).subarray(1))) return read;
+  if (lost === undefined || !isLost(lost, rowKey(read.key))) return read;
   return {
     ...read,
     done: (error, bytes) => {

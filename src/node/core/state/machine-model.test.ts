@@ -8,8 +8,8 @@ import { key, MachineBench } from '../../../../test/support/machine-bench.ts';
 import { toLatin1 } from '../../../common/bytes.ts';
 import { hashBytes } from '../../../common/native-hash.ts';
 import { type Command, type Condition, type KeyCommand, keyCommands } from './entry.ts';
-import { decodeValue, expiryRow, RECORD_MARK, storeKey, TABLE_EXPIRIES, TABLE_VALUES } from './layout.ts';
 import { recordKey } from './idempotency.ts';
+import { decodeValue, expiryRow, RECORD_MARK, storeKey, TABLE_EXPIRIES, TABLE_VALUES } from './layout.ts';
 import type { WriteResult } from './result.ts';
 
 interface Held {

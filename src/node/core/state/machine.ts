@@ -3,20 +3,25 @@
  * deduplication) and writes the effects to the store behind the decision. Decisions depend on the log and the store
  * alone, so every replica takes the same ones.
  * INVARIANT: only entries that are committed and durable here are decided; decidedIndex >= appliedIndex.
+ * INVARIANT: `overlay` holds exactly the decided writes that the store has not finished, so a value is looked for there first.
+ * INVARIANT: a fetched value is the current one: it is forgotten when a write of its key has reached the store, and what was
+ * being read when its key was written is not kept.
  * It knows nothing of leaders and clients: results go to the `decided` hook.
  */
-import { NO_BYTES, toLatin1 } from '../../../common/bytes.ts';
+
+import { asBuffer, NO_BYTES, readU64, toLatin1, writeU64 } from '../../../common/bytes.ts';
 import { DiskError } from '../../../common/disk/disk.ts';
 import { assert } from '../../../common/errors.ts';
 import type { StoreView, StoreWrite } from '../../store.ts';
-import type { StoreEffect } from '../host/effects.ts';
-import type { Command, DueKey, Entry, KeyCommand, RequestId } from './entry.ts';
+import { applyRequest, isBlind, isEvident, type Need, needsOf, type Values } from './apply.ts';
+import { applySalt } from './apply-salts.ts';
+import type { DedupTable } from './dedup-table.ts';
+import { type Command, type Entry, isSaltCommand, type RequestId } from './entry.ts';
 import type { EpochStarts } from './epoch-starts.ts';
-import { depends, execute, isBlind, needsOf, type Outcome, resultOf, resultOfBatch } from './apply.ts';
-import { KnownValues } from './known-values.ts';
 import {
   type AppliedMark,
   DamagedRowError,
+  type DueKey,
   decodeValue,
   encodeApplied,
   encodeValue,
@@ -25,28 +30,24 @@ import {
   type StoredValue,
   sealRow,
   storeKey,
+  TABLE_DEDUP,
   TABLE_EPOCHS,
   TABLE_EXPIRIES,
   TABLE_META,
   TABLE_OUTCOMES,
   TABLE_RESULTS,
-  TABLE_DEDUP,
   TABLE_VALUES,
 } from './layout.ts';
 import { entryOf, type ReplicaLog } from './log.ts';
-import { encodeRecord, repeat } from './idempotency.ts';
-import { type Effect, isEvident, type Outcomes, outcomeOf, outcomeRow } from './outcomes.ts';
+import { type KeyEffect, outcomeOf, outcomeRow } from './outcomes.ts';
 import { encodeResult, openResult, type WriteResult } from './result.ts';
-import { saltEffect } from './apply-salts.ts';
 import type { SaltSets } from './salt-sets.ts';
-import type { DedupTable } from './dedup-table.ts';
-import type { StoreRead } from './store-queue.ts';
-import { isSaltCommand, type SaltCommand } from './sub-rows.ts';
+import type { StoreEffect, StoreRead } from './store-queue.ts';
 
 /** What the machine asks of its replica. */
 export interface MachineHooks {
   store(effect: StoreEffect): void;
-  /** Reads a value in its turn, if it is still `wanted` then; without `wanted`, before those (store-reads.ts). */
+  /** Reads a value in its turn, if it is still `wanted` then; without `wanted`, before those (store-queue.ts). */
   read(read: StoreRead, wanted?: () => boolean): void;
   /** An entry was decided; `result` is null for entries without a request id. */
   decided(entry: Entry, result: WriteResult | null): void;
@@ -57,18 +58,29 @@ export interface MachineHooks {
   /** More entries can be decided now (a value that a condition needed has arrived). */
   resume(): void;
   damaged(reason: string): void;
-  failed(error: DiskError): void;
 }
 
 /** What the machine of one copy begins with: all of it as of `mark`, which the store has applied. */
 export interface MachineState {
   readonly mark: AppliedMark;
-  readonly sessions: DedupTable;
+  readonly dedup: DedupTable;
   readonly epochs: EpochStarts;
   readonly salts: SaltSets;
   readonly outcomes: Outcomes;
   /** The deduplication table in the store is as of this index. */
   readonly checkpointIndex: number;
+}
+
+interface Written {
+  readonly stored: StoredValue | null;
+  readonly index: number;
+}
+
+interface Fetch {
+  /** Its key was written meanwhile. */
+  stale: boolean;
+  /** The bytes of the value are wanted, too. */
+  whole: boolean;
 }
 
 /** A batch costs a turn of the store's thread and a mark of its own: fewer rows and bytes wait for the tick. */
@@ -79,14 +91,22 @@ const BATCH_BYTES_MIN = 256 * 1024;
 export class Machine {
   readonly partition: number;
   readonly generation: number;
-  readonly sessions: DedupTable;
+  readonly dedup: DedupTable;
   readonly epochs: EpochStarts;
   readonly salts: SaltSets;
   readonly outcomes: Outcomes;
   /** What the entry that is being decided has written, if it does not say so by itself. */
-  #effects: Effect[] | null = null;
+  #effects: KeyEffect[] | null = null;
   readonly #hooks: MachineHooks;
-  readonly #values: KnownValues;
+  /** Decided writes by user key (latin1) that the store has not finished. */
+  readonly #overlay = new Map<string, Written>();
+  /** Values fetched for undecided writes; without their bytes, unless these were wanted. Null: absent. */
+  readonly #bases = new Map<string, StoredValue | null>();
+  readonly #fetching = new Map<string, Fetch>();
+  readonly #values: Values = {
+    current: (key) => this.#current(key),
+    write: (key, stored) => this.#writeValue(key, stored),
+  };
   /** Results by row (latin1) that the store has not finished; null: released. */
   readonly #results = new Map<string, { readonly result: WriteResult | null; readonly index: number }>();
   /** Writes decided since the last batch was handed to the store. */
@@ -109,7 +129,7 @@ export class Machine {
   constructor(partition: number, generation: number, state: MachineState, hooks: MachineHooks) {
     this.partition = partition;
     this.generation = generation;
-    this.sessions = state.sessions;
+    this.dedup = state.dedup;
     this.epochs = state.epochs;
     this.salts = state.salts;
     this.outcomes = state.outcomes;
@@ -118,18 +138,15 @@ export class Machine {
     this.#handedIndex = state.mark.index;
     this.checkpointIndex = state.checkpointIndex;
     this.#hooks = hooks;
-    this.#values = new KnownValues({
-      read: (key, done) => this.#readUrgently(key, done),
-      decode: (key, bytes) => this.#decodeChecked(key, bytes),
-      readFailed: (error) => this.#readFailed(error),
-      arrived: () => {
-        if (this.#waiting) this.#hooks.resume();
-      },
-    });
   }
 
   get decidedIndex(): number {
     return this.mark.index;
+  }
+
+  /** The store key of a row of this copy. */
+  keyOf(table: number, row: Uint8Array): Buffer {
+    return storeKey(this.partition, this.generation, table, row);
   }
 
   /** Stops reacting to the store; a later answer for this copy is ignored. */
@@ -140,12 +157,12 @@ export class Machine {
   /** Starts fetching what a freshly appended entry will need, so that its decision need not wait. */
   prefetch(command: Command): void {
     const needs = needsOf(command);
-    if (needs.length > 0) this.#values.areKnown(needs);
+    if (needs.length > 0) this.#areKnown(needs);
   }
 
   /** Forgets what was fetched for entries that were truncated; what is still needed is fetched again. */
   forgetFetched(): void {
-    this.#values.forgetFetched();
+    this.#bases.clear();
   }
 
   /** Decides entries up to `limit` (committed and durable); stops early when a value has to be fetched first. */
@@ -156,48 +173,88 @@ export class Machine {
       assert(item !== undefined, 'an undecided entry is in memory');
       const entry = entryOf(item);
       const needs = needsOf(entry.command);
-      if (needs.length > 0 && !this.#values.areKnown(needs)) {
+      if (needs.length > 0 && !this.#areKnown(needs)) {
         this.#waiting = true;
         return;
       }
       if (entry.epoch !== this.mark.epoch) this.#startEpoch(entry);
       this.mark = { index: entry.index, epoch: entry.epoch, logTime: entry.timestamp };
       const result = this.#decideAndKeep(entry);
-      if (needs.length > 0) this.#values.release(needs);
+      for (const { key } of needs) this.#bases.delete(toLatin1(key));
       this.#hooks.decided(entry, result);
       // Its bytes may stay for followers; what was decoded from them weighs more than a small entry itself.
       item.entry = null;
     }
   }
 
-  #readUrgently(
-    key: Uint8Array,
-    done: (error: DiskError | null, bytes: Uint8Array | undefined) => void,
-  ): void {
-    this.#hooks.read({
-      kind: 'get',
-      key: storeKey(this.partition, this.generation, TABLE_VALUES, key),
-      done: (error, bytes) => {
-        if (!this.#closed) done(error, bytes);
-      },
-    });
+  // ---------------------------------------------------------------- values that decisions depend on
+
+  /** Whether all that is needed is at hand; what is not is being fetched then. */
+  #areKnown(needs: readonly Need[]): boolean {
+    let known = true;
+    for (const { key, whole } of needs) if (!this.#isKnown(key, whole)) known = false;
+    return known;
+  }
+
+  #isKnown(key: Uint8Array, whole: boolean): boolean {
+    const name = toLatin1(key);
+    if (this.#overlay.has(name)) return true;
+    const base = this.#bases.get(name);
+    if (base !== undefined && (!whole || base === null || base.value !== NO_BYTES)) return true;
+    this.#fetch(name, key, whole);
+    return false;
+  }
+
+  #fetch(name: string, key: Uint8Array, whole: boolean): void {
+    const running = this.#fetching.get(name);
+    if (running !== undefined) {
+      running.whole ||= whole;
+      return;
+    }
+    const fetch: Fetch = { stale: false, whole };
+    this.#fetching.set(name, fetch);
+    const done: StoreRead['done'] = (error, bytes) => {
+      if (this.#closed) return;
+      this.#fetching.delete(name);
+      if (error !== null) return this.#readFailed(error);
+      if (!fetch.stale) {
+        const value = this.#verified(decodeValue, key, bytes);
+        if (value === 'damaged') return;
+        const keepsBytes = value === null || value.kind === 'counter' || fetch.whole;
+        this.#bases.set(name, keepsBytes ? value : { ...value, value: NO_BYTES });
+      }
+      if (this.#waiting) this.#hooks.resume();
+    };
+    this.#hooks.read({ kind: 'get', key: this.keyOf(TABLE_VALUES, key), done });
+  }
+
+  /** The present value of a key that is known; its bytes only if they were asked for. */
+  #current(key: Uint8Array): StoredValue | null {
+    const name = toLatin1(key);
+    const written = this.#overlay.get(name);
+    if (written !== undefined) return written.stored;
+    const base = this.#bases.get(name);
+    assert(base !== undefined, 'a write that depends on a value is decided with it known');
+    return base;
   }
 
   #readFailed(error: DiskError): void {
-    if (error.code === 'EIO') this.#hooks.damaged(`store read: ${error.message}`);
-    else this.#hooks.failed(error);
+    if (error.code !== 'EIO') throw error;
+    this.#hooks.damaged(`store read: ${error.message}`);
   }
 
-  #decodeChecked(key: Uint8Array, bytes: Uint8Array | undefined): StoredValue | null | 'damaged' {
+  #verified<T>(decode: (row: Uint8Array, bytes: Uint8Array) => T, row: Uint8Array, bytes?: Uint8Array) {
     if (bytes === undefined) return null;
     try {
-      return decodeValue(key, bytes);
+      return decode(row, bytes);
     } catch (error) {
       if (!(error instanceof DamagedRowError)) throw error;
       this.#hooks.damaged(error.message);
-      return 'damaged';
+      return 'damaged' as const;
     }
   }
+
+  // ---------------------------------------------------------------- decisions
 
   #startEpoch({ index, epoch }: Entry): void {
     this.epochs.add(index, epoch);
@@ -208,7 +265,9 @@ export class Machine {
   #decideAndKeep(entry: Entry): WriteResult | null {
     this.#effects = isEvident(entry) ? null : [];
     const result = this.#decide(entry);
-    const row = outcomeOf(entry, result, this.#effects);
+    let row: Buffer | null = null;
+    if (this.#effects !== null) row = outcomeOf(entry, this.#effects);
+    else if (result !== null && result.kind !== 'applied') row = Buffer.alloc(0);
     if (row !== null) {
       this.outcomes.note(entry.index, row);
       this.#pushRow(TABLE_OUTCOMES, outcomeRow(entry.index), row);
@@ -217,28 +276,27 @@ export class Machine {
   }
 
   #pushRow(table: number, row: Uint8Array, bytes: Uint8Array): void {
-    const key = storeKey(this.partition, this.generation, table, row);
+    const key = this.keyOf(table, row);
     this.#dirtyRows.push({ key, value: sealRow(row, bytes) });
   }
 
   #decide(entry: Entry): WriteResult | null {
     const { command, requestId } = entry;
-    if (command.kind === 'expireKeys') {
-      this.#expireKeys(entry, command.due);
-      return null;
-    }
-    if (isSaltCommand(command)) {
-      this.#carryOutSalt(entry, command);
-      return null;
-    }
-    if (command.kind === 'expireSessions') {
-      for (const { client, sequence } of this.sessions.expire(command.before)) {
-        this.#writeResult(resultRow(client, sequence), null, entry.index);
-      }
-      return null;
-    }
-    if (requestId === null || command.kind === 'establish' || command.kind === 'tick') return null;
-    const found = this.sessions.lookup(requestId, entry.timestamp);
+    if (command.kind === 'expireKeys') this.#expireKeys(entry, command.due);
+    else if (command.kind === 'expireSessions') this.#expireSessions(command.before);
+    else if (isSaltCommand(command)) applySalt(command, entry, this.#values, this.salts);
+    else if (requestId !== null && command.kind !== 'establish' && command.kind !== 'tick')
+      return this.#deduplicate(entry, requestId);
+    return null;
+  }
+
+  #expireSessions(before: number): void {
+    for (const { client, sequence } of this.dedup.expire(before))
+      this.#writeResult(resultRow(client, sequence), null);
+  }
+
+  #deduplicate(entry: Entry, requestId: RequestId): WriteResult {
+    const found = this.dedup.lookup(requestId, entry.timestamp);
     switch (found.kind) {
       case 'seen':
         return { kind: 'duplicate', index: found.index, stored: found.stored };
@@ -248,77 +306,27 @@ export class Machine {
       case 'unknown':
         return { kind: 'refused', code: 'SESSION_EXPIRED' };
       case 'new':
-        return this.#execute(entry, requestId);
+        return this.#applyNew(entry, requestId);
     }
   }
 
-  #carryOutSalt(entry: Entry, command: SaltCommand): void {
-    const current = (key: Uint8Array): StoredValue | null => this.#values.current(key);
-    const { writes, set } = saltEffect(command, entry, current, this.salts.subSetOf(command.salted));
-    for (const { key, stored } of writes) this.#writeValue(key, entry.index, stored);
-    if (set !== null) this.salts.set(command.salted, set);
-  }
-
-  #execute(entry: Entry, requestId: RequestId): WriteResult {
+  #applyNew(entry: Entry, requestId: RequestId): WriteResult {
     const { command } = entry;
     const conditional = !isBlind(command);
-    const result = this.#perform(entry);
-    const released = this.sessions.record(requestId, entry.index, conditional, entry.timestamp);
-    for (const sequence of released) {
-      this.#writeResult(resultRow(requestId.client, sequence), null, entry.index);
-    }
-    if (conditional) this.#writeResult(resultRow(requestId.client, requestId.sequence), result, entry.index);
+    const result = applyRequest(entry, this.#values);
+    const released = this.dedup.record(requestId, entry.index, conditional, entry.timestamp);
+    for (const sequence of released) this.#writeResult(resultRow(requestId.client, sequence), null);
+    if (conditional) this.#writeResult(resultRow(requestId.client, requestId.sequence), result);
     return result;
-  }
-
-  #perform({ command, index, epoch }: Entry): WriteResult {
-    if (command.kind !== 'once') return this.#write(command, index, epoch);
-    const { record, fingerprint, keptUntil, write } = command;
-    const before = this.#values.current(record);
-    if (before !== null) return repeat(before.value, fingerprint);
-    const result = this.#write(write, index, epoch);
-    // What was refused has no effect, and may be tried again.
-    if (result.kind === 'refused') return result;
-    const value = encodeRecord(fingerprint, result);
-    const content = { kind: 'value', codec: 0, value } as const;
-    this.#writeValue(record, index, { ...content, version: index, epoch, expiresAt: keptUntil });
-    return result;
-  }
-
-  #write(command: Command, index: number, epoch: number): WriteResult {
-    if (command.kind === 'batch') return this.#writeAll(command.items, index, epoch);
-    assert('key' in command, 'a request of a client works on keys');
-    const outcome = this.#outcomeOf(command, index, epoch);
-    if (outcome.kind === 'write') this.#writeValue(command.key, index, outcome.stored);
-    return resultOf(outcome, index, epoch);
-  }
-
-  /** Carries out all commands of a batch or none. */
-  #writeAll(items: readonly KeyCommand[], index: number, epoch: number): WriteResult {
-    const outcomes = items.map((item) => this.#outcomeOf(item, index, epoch));
-    const result = resultOfBatch(items, outcomes, index, epoch);
-    if (result.kind !== 'applied') return result;
-    for (const [at, outcome] of outcomes.entries()) {
-      if (outcome.kind === 'write') this.#writeValue(items[at]!.key, index, outcome.stored);
-    }
-    return result;
-  }
-
-  #outcomeOf(command: KeyCommand, index: number, epoch: number): Outcome {
-    const current = depends(command) ? this.#values.current(command.key) : null;
-    return execute(command, index, epoch, current);
   }
 
   /** Ends what still expires at the times that are named; a key that was written since has another one, or none. */
   #expireKeys(entry: Entry, due: readonly DueKey[]): void {
     for (const { key, expiresAt } of due) {
       assert(expiresAt > 0 && expiresAt <= entry.timestamp, 'nothing expires before its time');
-      if (this.#values.current(key)?.expiresAt === expiresAt) this.#writeValue(key, entry.index, null);
+      if (this.#current(key)?.expiresAt === expiresAt) this.#writeValue(key, null);
       const row = expiryRow(expiresAt, key);
-      this.#dirtyRows.push({
-        key: storeKey(this.partition, this.generation, TABLE_EXPIRIES, row),
-        value: null,
-      });
+      this.#dirtyRows.push({ key: this.keyOf(TABLE_EXPIRIES, row), value: null });
     }
   }
 
@@ -329,9 +337,11 @@ export class Machine {
     return earliest;
   }
 
-  #writeValue(key: Uint8Array, index: number, stored: StoredValue | null): void {
+  #writeValue(key: Uint8Array, stored: StoredValue | null): void {
     const name = toLatin1(key);
-    this.#values.write(name, index, stored);
+    this.#overlay.set(name, { stored, index: this.mark.index });
+    const fetch = this.#fetching.get(name);
+    if (fetch !== undefined) fetch.stale = true;
     this.#effects?.push({ key, stored });
     this.#dirtyValues.set(name, { row: key, stored });
     this.#dirtyBytes += stored?.value.byteLength ?? 0;
@@ -342,13 +352,15 @@ export class Machine {
   }
 
   /** Stores the result of a write that was not blind, or releases it. */
-  #writeResult(row: Uint8Array, result: WriteResult | null, index: number): void {
+  #writeResult(row: Uint8Array, result: WriteResult | null): void {
     const name = toLatin1(row);
-    this.#results.set(name, { result, index });
+    this.#results.set(name, { result, index: this.mark.index });
     this.#dirtyResults.push(name);
-    const key = storeKey(this.partition, this.generation, TABLE_RESULTS, row);
+    const key = this.keyOf(TABLE_RESULTS, row);
     this.#dirtyRows.push({ key, value: result === null ? null : sealRow(row, encodeResult(result)) });
   }
+
+  // ---------------------------------------------------------------- writes to the store
 
   /** Hands what was decided to the store, unless a batch is in flight already: then it goes with the next one. */
   flush(): void {
@@ -359,7 +371,7 @@ export class Machine {
    * The same, if it is worth a batch. Nobody waits for the store: reads look into the overlay first, and a crash finds what
    * is missing in the WAL. So what little there is waits for more, until the next tick.
    */
-  flushMuch(): void {
+  flushIfLarge(): void {
     const rows = this.#dirtyValues.size + this.#dirtyRows.length;
     if (rows >= BATCH_ROWS_MIN || this.#dirtyBytes >= BATCH_BYTES_MIN) this.flush();
   }
@@ -372,8 +384,7 @@ export class Machine {
     const isTrimmed = this.outcomes.trim(first);
     this.#writeBatch(true);
     if (!isTrimmed) return;
-    const key = (index: number) =>
-      storeKey(this.partition, this.generation, TABLE_OUTCOMES, outcomeRow(index));
+    const key = (index: number) => this.keyOf(TABLE_OUTCOMES, outcomeRow(index));
     this.#hooks.store({ kind: 'clear', from: key(0), to: key(first) });
   }
 
@@ -391,12 +402,8 @@ export class Machine {
     const mark = this.mark;
     const values = this.#dirtyValues;
     this.#pushRow(TABLE_OUTCOMES, NO_BYTES, this.outcomes.coverage(mark.index));
-    this.#pushRow(
-      TABLE_META,
-      NO_BYTES,
-      encodeApplied(mark, this.salts.size === 0 ? NO_BYTES : this.salts.encode()),
-    );
-    if (withDedup) this.#pushRow(TABLE_DEDUP, NO_BYTES, this.sessions.encode(mark.index));
+    this.#pushRow(TABLE_META, NO_BYTES, encodeApplied(mark, this.salts.encoded));
+    if (withDedup) this.#pushRow(TABLE_DEDUP, NO_BYTES, this.dedup.encode(mark.index));
     const batch = this.#dirtyRows;
     const results = this.#dirtyResults;
     this.#dirtyValues = new Map();
@@ -404,7 +411,7 @@ export class Machine {
     this.#dirtyResults = [];
     this.#dirtyBytes = 0;
     for (const { row, stored } of values.values()) {
-      const key = storeKey(this.partition, this.generation, TABLE_VALUES, row);
+      const key = this.keyOf(TABLE_VALUES, row);
       batch.push({ key, value: stored === null ? null : encodeValue(row, stored) });
     }
     this.#handedIndex = mark.index;
@@ -425,18 +432,25 @@ export class Machine {
   ): void {
     if (this.#closed) return;
     this.#batchesInFlight--;
-    if (error !== null) return this.#hooks.failed(error);
+    if (error !== null) throw error;
     assert(index >= this.appliedIndex, 'batches finish in order');
     this.appliedIndex = index;
     if (withDedup) this.checkpointIndex = index;
-    this.#values.finished(names, index);
+    for (const name of names) {
+      const written = this.#overlay.get(name);
+      if (written === undefined || written.index > index) continue;
+      this.#overlay.delete(name);
+      this.#bases.delete(name);
+    }
     for (const name of results) {
       const result = this.#results.get(name);
       if (result !== undefined && result.index <= index) this.#results.delete(name);
     }
     this.#hooks.applied(index);
-    this.flushMuch();
+    this.flushIfLarge();
   }
+
+  // ---------------------------------------------------------------- reads
 
   /**
    * Reads a key as of the last decided entry or later. If `wanted` says no before its turn has come, it is not read and
@@ -447,17 +461,17 @@ export class Machine {
     wanted: () => boolean,
     done: (error: DiskError | null, value: StoredValue | null) => void,
   ): void {
-    const written = this.#values.unfinished(key);
+    const written = this.#overlay.get(toLatin1(key));
     if (written !== undefined) return done(null, written.stored);
     const read: StoreRead = {
       kind: 'get',
-      key: storeKey(this.partition, this.generation, TABLE_VALUES, key),
+      key: this.keyOf(TABLE_VALUES, key),
       done: (error, bytes) => {
         // The rows of a copy that was replaced are being cleared: their absence means nothing.
         if (this.#closed) return done(new DiskError('EOTHER', 'this copy is not in use any more'), null);
         if (error !== null && error.code === 'EIO') this.#hooks.damaged(error.message);
         if (error !== null) return done(error, null);
-        const value = this.#decodeChecked(key, bytes);
+        const value = this.#verified(decodeValue, key, bytes);
         if (value === 'damaged') done(new DiskError('EIO', 'a value failed its checksum'), null);
         else done(null, value);
       },
@@ -472,22 +486,65 @@ export class Machine {
     if (written !== undefined) return done(written.result);
     this.#hooks.read({
       kind: 'get',
-      key: storeKey(this.partition, this.generation, TABLE_RESULTS, row),
-      done: (error, bytes) => done(this.#closed ? null : this.#takeResult(row, error, bytes)),
+      key: this.keyOf(TABLE_RESULTS, row),
+      done: (error, bytes) => {
+        if (this.#closed) return done(null);
+        if (error !== null) this.#readFailed(error);
+        const result = error === null ? this.#verified(openResult, row, bytes) : null;
+        done(result === 'damaged' ? null : result);
+      },
     });
   }
+}
 
-  #takeResult(row: Uint8Array, error: DiskError | null, bytes: Uint8Array | undefined): WriteResult | null {
-    if (error !== null) {
-      this.#readFailed(error);
-      return null;
+/** Which outcomes a copy of a partition has, and those that its store has not finished. */
+export class Outcomes {
+  /** Nothing is known of entries up to this index. */
+  since: number;
+  /** Rows of entries behind `forgotten`; an entry without one needs none. */
+  readonly #rows = new Map<number, Buffer>();
+  /** What was decided up to here is in the store alone. */
+  forgotten: number;
+
+  /** `index`: of the last entry that the store has applied; `covered`: what `coverage` had said in the store, null if nothing. */
+  constructor(index: number, covered: Uint8Array | null) {
+    const isWhole = covered !== null && readU64(asBuffer(covered), 8) === index;
+    this.since = isWhole ? readU64(asBuffer(covered), 0) : index;
+    this.forgotten = index;
+  }
+
+  /** What is told of the table with every batch, `through` the last entry in it. */
+  coverage(through: number): Buffer {
+    const bytes = Buffer.allocUnsafe(16);
+    writeU64(bytes, 0, this.since);
+    writeU64(bytes, 8, through);
+    return bytes;
+  }
+
+  /** Keeps the row of an entry that was decided. */
+  note(index: number, row: Buffer): void {
+    this.#rows.set(index, row);
+  }
+
+  /** Of an entry behind `forgotten`; null: it needs none. */
+  of(index: number): Buffer | null {
+    return this.#rows.get(index) ?? null;
+  }
+
+  /** The store has finished what was decided up to `index`, and nobody is read the entries from memory any more. */
+  forget(index: number): void {
+    if (index <= this.forgotten) return;
+    this.forgotten = index;
+    for (const known of this.#rows.keys()) {
+      if (known > index) return;
+      this.#rows.delete(known);
     }
-    try {
-      return bytes === undefined ? null : openResult(row, bytes);
-    } catch (failure) {
-      if (!(failure instanceof DamagedRowError)) throw failure;
-      this.#hooks.damaged(failure.message);
-      return null;
-    }
+  }
+
+  /** The WAL begins with this entry now. Returns whether there may be rows of earlier ones: nobody needs these any more. */
+  trim(first: number): boolean {
+    if (first - 1 <= this.since) return false;
+    this.since = first - 1;
+    return true;
   }
 }

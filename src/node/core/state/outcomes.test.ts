@@ -4,12 +4,13 @@ import { describe, expect, it } from 'vitest';
 import { key, MachineBench } from '../../../../test/support/machine-bench.ts';
 import { toLatin1 } from '../../../common/bytes.ts';
 import { changesOf, type Wanted } from '../reads/changes.ts';
-import type { Command, Condition, KeyCommand } from './entry.ts';
 import { rangeOf } from '../reads/key-range.ts';
+import type { Command, Condition, KeyCommand } from './entry.ts';
+import { recordKey } from './idempotency.ts';
 import { decodeValue, openRow, storeKey, TABLE_OUTCOMES, TABLE_VALUES } from './layout.ts';
 import { entryOf } from './log.ts';
-import { recordKey } from './idempotency.ts';
-import { effectsOf, Outcomes, outcomeRow } from './outcomes.ts';
+import { Outcomes } from './machine.ts';
+import { effectsOf, outcomeRow } from './outcomes.ts';
 
 const NAMES = ['a', 'b', 'c'];
 const ALL: Wanted = { range: rangeOf('', { allKeyspaces: true }), keysOnly: false };

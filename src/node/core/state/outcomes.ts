@@ -11,14 +11,14 @@
  * no effect, and where anything else had one.
  * INVARIANT: where another build has applied entries meanwhile, `through` is not the applied index, and nothing before that is told any more.
  */
-import { asBuffer, NO_BYTES, readU64, writeU64 } from '../../../common/bytes.ts';
-import { type Command, type Entry, type KeyCommand, keyCommands, NO_CONDITION } from './entry.ts';
-import { execute, isBlind } from './apply.ts';
+
+import { asBuffer, NO_BYTES } from '../../../common/bytes.ts';
+import { decide, isEvident } from './apply.ts';
+import { type Entry, type KeyCommand, keyCommands, NO_CONDITION } from './entry.ts';
 import { DamagedRowError, decodeValue, encodeValue, RECORD_MARK, type StoredValue } from './layout.ts';
-import type { WriteResult } from './result.ts';
 
 /** What an entry has made of a key; `stored` null: nothing. */
-export interface Effect {
+export interface KeyEffect {
   /** User key. */
   readonly key: Uint8Array;
   readonly stored: StoredValue | null;
@@ -27,14 +27,6 @@ export interface Effect {
 }
 
 const EXPLICIT = 0xffff;
-const WITHOUT_EFFECTS: ReadonlySet<Command['kind']> = new Set([
-  ...(['establish', 'tick', 'scrub', 'expireSessions'] as const),
-]);
-
-/** Whether an entry says by itself what it does, unless it is refused. */
-export function isEvident({ command, requestId }: Entry): boolean {
-  return requestId === null ? WITHOUT_EFFECTS.has(command.kind) : isBlind(command);
-}
 
 /** Row key of an entry's outcome. */
 export function outcomeRow(index: number): Buffer {
@@ -43,13 +35,8 @@ export function outcomeRow(index: number): Buffer {
   return row;
 }
 
-/** Returns the row of an entry that was decided; null: it needs none. `effects`: what it wrote, in order; null if it is evident. */
-export function outcomeOf(
-  entry: Entry,
-  result: WriteResult | null,
-  effects: readonly Effect[] | null,
-): Buffer | null {
-  if (effects === null) return result === null || result.kind === 'applied' ? null : Buffer.alloc(0);
+/** Returns the row of an entry that is not evident; null: it needs none. `effects`: what it wrote, in order. */
+export function outcomeOf(entry: Entry, effects: readonly KeyEffect[]): Buffer | null {
   const seen = effects.filter(({ key }) => key[0] !== RECORD_MARK);
   if (seen.length === 0) return null;
   const commands = keyCommands(entry.command);
@@ -84,11 +71,11 @@ function explicit(key: Uint8Array, stored: StoredValue | null): Buffer {
 }
 
 /** Returns what an entry has done, in its order. `row`: what `outcomeOf` made of it, without a checksum. Throws `DamagedRowError`. */
-export function effectsOf(entry: Entry, row: Uint8Array | null): readonly Effect[] {
+export function effectsOf(entry: Entry, row: Uint8Array | null): readonly KeyEffect[] {
   const commands = keyCommands(entry.command);
   if (row === null) return isEvident(entry) ? commands.map((command) => said(command, entry)) : [];
   const buffer = asBuffer(row);
-  const effects: Effect[] = [];
+  const effects: KeyEffect[] = [];
   for (let at = 0; at < buffer.byteLength; ) {
     const place = buffer.readUInt16LE(at);
     at += 2;
@@ -109,7 +96,7 @@ export function effectsOf(entry: Entry, row: Uint8Array | null): readonly Effect
 }
 
 /** What a put, a delete or a touch does that takes effect. */
-function said(command: KeyCommand, { index, epoch }: Entry): Effect {
+function said(command: KeyCommand, { index, epoch }: Entry): KeyEffect {
   const { key } = command;
   if (command.kind === 'touch') {
     const { expiresAt } = command;
@@ -117,58 +104,6 @@ function said(command: KeyCommand, { index, epoch }: Entry): Effect {
     return { key, stored, touched: true };
   }
   const blind = 'condition' in command ? { ...command, condition: NO_CONDITION } : command;
-  const outcome = execute(blind, index, epoch, null);
-  return { key, stored: outcome.kind === 'write' ? outcome.stored : null };
-}
-
-/** Which outcomes a copy of a partition has, and those that its store has not finished. */
-export class Outcomes {
-  /** Nothing is known of entries up to this index. */
-  since: number;
-  /** Rows of entries behind `forgotten`; an entry without one needs none. */
-  readonly #rows = new Map<number, Buffer>();
-  /** What was decided up to here is in the store alone. */
-  forgotten: number;
-
-  /** `index`: of the last entry that the store has applied; `covered`: what `coverage` had said in the store, null if nothing. */
-  constructor(index: number, covered: Uint8Array | null) {
-    const isWhole = covered !== null && readU64(asBuffer(covered), 8) === index;
-    this.since = isWhole ? readU64(asBuffer(covered), 0) : index;
-    this.forgotten = index;
-  }
-
-  /** What is told of the table with every batch, `through` the last entry in it. */
-  coverage(through: number): Buffer {
-    const bytes = Buffer.allocUnsafe(16);
-    writeU64(bytes, 0, this.since);
-    writeU64(bytes, 8, through);
-    return bytes;
-  }
-
-  /** Keeps the row of an entry that was decided. */
-  note(index: number, row: Buffer): void {
-    this.#rows.set(index, row);
-  }
-
-  /** Of an entry behind `forgotten`; null: it needs none. */
-  of(index: number): Buffer | null {
-    return this.#rows.get(index) ?? null;
-  }
-
-  /** The store has finished what was decided up to `index`, and nobody is read the entries from memory any more. */
-  forget(index: number): void {
-    if (index <= this.forgotten) return;
-    this.forgotten = index;
-    for (const known of this.#rows.keys()) {
-      if (known > index) return;
-      this.#rows.delete(known);
-    }
-  }
-
-  /** The WAL begins with this entry now. Returns whether there may be rows of earlier ones: nobody needs these any more. */
-  trim(first: number): boolean {
-    if (first - 1 <= this.since) return false;
-    this.since = first - 1;
-    return true;
-  }
+  const decision = decide(blind, index, epoch, null);
+  return { key, stored: decision.kind === 'write' ? decision.stored : null };
 }

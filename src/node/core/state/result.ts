@@ -2,6 +2,7 @@
  * The result of a decided write and its stored form. Results of blind writes follow from the index alone; the others
  * are rows in the store, so that a retry gets the first answer (layout.ts, table 2).
  */
+
 import { Packr } from 'msgpackr';
 import type { ErrorCode } from '../../../common/errors.ts';
 import { DamagedRowError, openRow } from './layout.ts';
@@ -90,14 +91,10 @@ function rest(items: PackedItem[] | null, repeated: boolean): Omit<Decided, 'ind
 export function decodeResult(bytes: Uint8Array): WriteResult {
   const result = packr.unpack(bytes) as Packed;
   switch (result[0]) {
-    case 1:
-      return {
-        kind: 'applied',
-        index: result[1],
-        epoch: result[2],
-        counter: counterOf(result[3]),
-        ...rest(result[4], result[5]),
-      };
+    case 1: {
+      const [, index, epoch, counter, items, repeated] = result;
+      return { kind: 'applied', index, epoch, counter: counterOf(counter), ...rest(items, repeated) };
+    }
     case 2:
       return { kind: 'condition', index: result[1], version: result[2], ...rest(result[3], result[4]) };
     case 3:

@@ -3,7 +3,8 @@
  * salts takes such a row for a damaged one, so that it never leads a partition whose copies it would forget.
  * INVARIANT: a function of the decided log alone; the same on every replica that has decided as far.
  */
-import { asBuffer, readU64, toLatin1, writeU64 } from '../../../common/bytes.ts';
+
+import { asBuffer, NO_BYTES, readU64, toLatin1, writeU64 } from '../../../common/bytes.ts';
 import { DamagedRowError } from './layout.ts';
 
 /** A counter that consists of several. */
@@ -74,6 +75,8 @@ export class SaltSets {
   readonly #sets = new Map<string, SaltSet>();
   /** Sets of sub-counters that have come or gone. */
   revision = 0;
+  /** All sets, as they go behind every applied mark. */
+  encoded: Uint8Array = NO_BYTES;
 
   get size(): number {
     return this.#sets.size;
@@ -85,6 +88,7 @@ export class SaltSets {
     if (set.counter !== null || isSubSet(this.#sets.get(name))) this.revision++;
     if (set.partitions.length === 0) this.#sets.delete(name);
     else this.#sets.set(name, set);
+    this.encoded = this.#encode();
   }
 
   has(key: Uint8Array): boolean {
@@ -103,7 +107,7 @@ export class SaltSets {
   }
 
   /** Encodes all, per key: u32 length of the key, u32 of the set, key, set. Nothing where no key is salted. */
-  encode(): Buffer {
+  #encode(): Buffer {
     const parts = [...this.#sets].flatMap(([name, set]) => {
       const key = Buffer.from(name, 'latin1');
       const encoded = encodeSet(set);
@@ -115,7 +119,7 @@ export class SaltSets {
     return Buffer.concat(parts);
   }
 
-  /** Decodes what `encode` made. Throws `DamagedRowError`. */
+  /** Decodes what `encoded` was. Throws `DamagedRowError`. */
   static decode(bytes: Uint8Array): SaltSets {
     const buffer = asBuffer(bytes);
     const sets = new SaltSets();

@@ -1,12 +1,37 @@
 /**
- * How many values a node reads from its store at a time. A value may have megabytes, and its length is known only once
+ * What the core asks of the store, and how many values it reads at a time.
+ * A value may have megabytes, and its length is known only once
  * it is in memory: so it is the number of reads that bounds what they hold (G9), and what nobody waits for any more is
  * not read at all. Pure: it starts reads as store effects.
  * INVARIANT: at most `most` reads are with the store; the others start in the order in which they came,
  * urgent ones first.
  */
+
+import type { DiskError } from '../../../common/disk/disk.ts';
 import { assert } from '../../../common/errors.ts';
-import type { StoreEffect } from '../host/effects.ts';
+import type { Page, PageRange, StoreView, StoreWrite } from '../../store.ts';
+
+/** One step of the ordered store queue. */
+export type StoreEffect =
+  | {
+      readonly kind: 'write';
+      readonly batch: readonly StoreWrite[];
+      readonly done: (error: DiskError | null) => void;
+    }
+  | {
+      readonly kind: 'get';
+      readonly key: Uint8Array;
+      readonly done: (error: DiskError | null, value?: Uint8Array | undefined) => void;
+    }
+  | { readonly kind: 'openView'; readonly done: (error: DiskError | null, view?: StoreView) => void }
+  | ({
+      readonly kind: 'readView';
+      readonly view: StoreView;
+      readonly done: (error: DiskError | null, result?: Page) => void;
+    } & PageRange)
+  | { readonly kind: 'closeView'; readonly view: StoreView }
+  | { readonly kind: 'sync'; readonly done: (error: DiskError | null) => void }
+  | { readonly kind: 'clear'; readonly from: Uint8Array; readonly to: Uint8Array };
 
 /** One value to be read. */
 export type StoreRead = Extract<StoreEffect, { kind: 'get' }>;

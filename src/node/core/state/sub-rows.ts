@@ -1,9 +1,10 @@
 /**
  * Sub-counters of a salted counter, as rows of other partitions: values that no client can name. The open row of one counts; its closed row has
- * what it came to, and keeps it from being opened again by an order that comes late (salt-effects.ts).
+ * what it came to, and keeps it from being opened again by an order that comes late (apply-salts.ts).
  */
+
 import { asBuffer, readU64, writeU64 } from '../../../common/bytes.ts';
-import type { Command, KeyCommand, WriteCommand } from './entry.ts';
+import type { Command, KeyCommand, SaltCommand, WriteCommand } from './entry.ts';
 import { RECORD_MARK } from './layout.ts';
 import type { CounterSet } from './salt-sets.ts';
 
@@ -73,14 +74,6 @@ export function subIncrement(id: number, key: Uint8Array, delta: bigint): WriteC
     { kind: 'increment', key: row, delta, expiresAt: 0 },
   ];
   return { kind: 'batch', items };
-}
-
-/** What is appended about salted keys, and about sub-counters. */
-export type SaltCommand = Extract<Command, { kind: 'salt' | 'fold' | 'sub' }>;
-
-/** Whether a command is of those. */
-export function isSaltCommand(command: Command): command is SaltCommand {
-  return command.kind === 'salt' || command.kind === 'fold' || command.kind === 'sub';
 }
 
 /** The user keys whose values such a command may change, or depends on. */

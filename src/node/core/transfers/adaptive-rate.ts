@@ -1,8 +1,8 @@
 /**
- * How much of the rate of moves a node uses: copies give way to clients. Their rows cost a processor more than bytes tell, so a bound in bytes
- * alone does not keep clients from waiting. What they would wait for is seen as timers that run late: then copies get slower, at once and by
- * a part, and faster again, by steps, while they use what they have and nothing is late. A first copy begins slowly.
- * INVARIANT: the limit is between the least (or the rate, where that is less) and the rate: copies get slower, but never stand still.
+ * How much of the rate of moves a node uses: transfers give way to clients. Their rows cost a processor more than bytes tell, so a bound in bytes
+ * alone does not keep clients from waiting. What they would wait for is seen as timers that run late: then transfers get slower, at once and by
+ * a part, and faster again, by steps, while they use what they have and nothing is late. A first transfer begins slowly.
+ * INVARIANT: the limit is between the least (or the rate, where that is less) and the rate: transfers get slower, but never stand still.
  */
 
 /** What is looked at at a time, ms. */
@@ -12,7 +12,7 @@ export const LATE_MS = 5;
 /** By a window: of what was used, where something is late; of what there was, where nothing is. */
 const LESS = 0.7;
 const MORE = 1.25;
-/** Where copies begin, and begin again. */
+/** Where transfers begin, and begin again. */
 const FIRST = 1 / 8;
 /** The least, however large the rate is. */
 const LEAST = 1 / 32;

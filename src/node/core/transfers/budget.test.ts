@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { TransferBudget, isMove } from './budget.ts';
+import { isMove, TransferBudget } from './budget.ts';
 
 const [X, Y, Z] = [{}, {}, {}];
 

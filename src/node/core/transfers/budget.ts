@@ -1,11 +1,16 @@
 /**
- * How many bytes of copies of replicas a node sends and takes: buckets that fill with time, and a queue before each. A copy that makes up for
+ * How many bytes a node sends and takes to fill replicas: buckets that fill with time, and a queue before each. A transfer that makes up for
  * a replica that was lost is urgent, and has the node's own rate, or that of moves where this is larger; one that only moves a replica has the
  * cluster's, in each direction, less what gives way to clients (`AdaptiveRate`).
  * INVARIANT: a bucket never holds more than a quarter of a second's worth, or one chunk where that is more.
- * INVARIANT: copies that wait are served in the order in which they began to: each gets its chunk before any gets its next one.
+ * INVARIANT: transfers that wait are served in the order in which they began to: each gets its chunk before any gets its next one.
  */
-import { MOVE_SETTINGS, type PartitionRecord, type Replica } from '../../../common/topology.ts';
+
+import {
+  MOVE_SETTINGS,
+  type PartitionRecord,
+  type Replica as ReplicaName,
+} from '../../../common/topology.ts';
 import { AdaptiveRate } from './adaptive-rate.ts';
 
 /** Who has not asked again for so long, ms, does not wait any more; everybody asks at every tick. */
@@ -24,7 +29,7 @@ const CHUNK_LEAST = 1 / 16;
 /** So many whole chunks per second may be moved however late the node is. */
 const LEAST_CHUNKS = 2;
 
-/** Whoever takes part in a copy: the identity of its object is its place in the queue. */
+/** Whoever takes part in a transfer: the identity of its object is its place in the queue. */
 type Claimant = object;
 
 class Bucket {
@@ -146,7 +151,7 @@ export class TransferBudget {
 /** Whether a replica is being made to move one, rather than to make up for one that its node has lost. */
 export function isMove(
   { voters, learners }: Pick<PartitionRecord, 'voters' | 'learners'>,
-  { id, node }: Replica,
+  { id, node }: ReplicaName,
 ): boolean {
   return learners.some((learner) => learner.id === id) && !voters.some((voter) => voter.node === node);
 }

@@ -1,7 +1,7 @@
 /**
- * Whether a node has room for copies of replicas that are made on it. They need more free space than writes of clients do, so that a copy
+ * Whether a node has room for transfers of replicas that are made on it. They need more free space than writes of clients do, so that a transfer
  * which does not fit ends before those are refused.
- * INVARIANT: a copy that was given up for want of room, which its removal gives back, is not begun again before there is more room than
+ * INVARIANT: a transfer that was given up for want of room, which its removal gives back, is not begun again before there is more room than
  * it has had.
  */
 export class DiskRoom {
@@ -20,7 +20,7 @@ export class DiskRoom {
     if (freeBytes >= this.#wantedBytes) this.#wantedBytes = this.#reserveBytes;
   }
 
-  /** No copies are taken now. */
+  /** No transfers are taken now. */
   get full(): boolean {
     return this.#freeBytes < this.#wantedBytes;
   }
@@ -30,7 +30,7 @@ export class DiskRoom {
     return this.#freeBytes < this.#reserveBytes;
   }
 
-  /** A copy was given up; `bytes` of it had come. */
+  /** A transfer was given up; `bytes` of it had come. */
   gaveUp(bytes: number): void {
     this.#wantedBytes = Math.max(this.#wantedBytes, this.#freeBytes + this.#reserveBytes) + bytes;
   }

@@ -15,7 +15,7 @@ function withLearner(): CoreBench {
   bench.learning.add('d');
   bench.lead('a', 1, bench.trio);
   bench.advance(500);
-  expect(bench.node('a').replica.leadership!.levelLearners()).toEqual([bench.node('d').replicaName.id]);
+  expect(bench.node('a').driver.leadership!.leader.levelLearners()).toEqual([bench.node('d').replicaName.id]);
   return bench;
 }
 

@@ -4,6 +4,7 @@
  * comes near its bound: beyond that, it would have to begin anew.
  * INVARIANT: who is not heard of, has a full disk, or has taken nothing for `STALLED_MS`, slows nobody down.
  */
+
 import type { Hold } from './wal-holds.ts';
 
 /** A learner this close to the end of the log holds nobody up. */
@@ -25,7 +26,7 @@ const HELD_FREELY = 0.5;
 const HELD_LASTS_S = 60;
 
 /** A learner that takes entries, as its leader sees it. */
-export interface Follows {
+export interface LearnerMatch {
   readonly id: string;
   /** Last entry that it has durable. */
   readonly match: number;
@@ -63,7 +64,7 @@ export class WriteThrottle {
   }
 
   /** Looks at the learners that take entries now, and at the end of the log. */
-  look(now: number, last: number, learners: readonly Follows[]): void {
+  look(now: number, last: number, learners: readonly LearnerMatch[]): void {
     for (const id of this.#stalls.keys())
       if (!learners.some((learner) => learner.id === id)) {
         this.#stalls.delete(id);
@@ -103,7 +104,7 @@ export class WriteThrottle {
   }
 
   /**
-   * Looks at what the WAL keeps for a copy of this partition that is under way; null: nothing. The WAL is that of all partitions of the
+   * Looks at what the WAL keeps for a transfer of this partition that is under way; null: nothing. The WAL is that of all partitions of the
    * node: of its growth these writers give up the same part as all would have to.
    */
   lookAtHold(now: number, last: number, hold: Hold | null): void {

@@ -1,0 +1,50 @@
+/** All that a node decides, without its I/O: events in, effects out. Begin with node-core.ts, then replica-driver.ts. */
+export type { CoreFigures } from './figures.ts';
+export type { CoreEvent, Effects, NodeCoreOptions } from './host/index.ts';
+export { Salting } from './hot-keys/index.ts';
+export { GENERATIONS_PER_BOOT, NodeCore } from './node-core.ts';
+export { blankMeta } from './replica-set.ts';
+export { Leader, type Leading, Replica } from './replication/index.ts';
+export {
+  ALL_KEYS,
+  behindApplied,
+  blankState,
+  type Command,
+  DamagedRowError,
+  type DedupLimits,
+  DedupTable,
+  decodeApplied,
+  decodeEntry,
+  decodeValue,
+  dedupLimits,
+  EpochStarts,
+  encodeApplied,
+  expiryRow,
+  generationOf,
+  hexOf,
+  isLost,
+  keyCommands,
+  Machine,
+  type MachineState,
+  NO_CONDITION,
+  needsOf,
+  openRow,
+  ReplicaLog,
+  relativeKey,
+  replayDedup,
+  SaltSets,
+  type StoredValue,
+  type StoreEffect,
+  SUB_ROWS,
+  sealRow,
+  shownLost,
+  storeKey,
+  storeRange,
+  TABLE_DEDUP,
+  TABLE_EPOCHS,
+  TABLE_EXPIRIES,
+  TABLE_META,
+  TABLE_VALUES,
+  UnknownEntryError,
+  verifyRow,
+} from './state/index.ts';

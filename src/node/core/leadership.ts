@@ -1,0 +1,76 @@
+/**
+ * All that exists only while a replica leads, put together: it begins, ticks and ends as one. No part knows this file.
+ */
+
+import type { PartitionRecord } from '../../common/topology.ts';
+import { Salting } from './hot-keys/index.ts';
+import { type AtLeader, type ReadViews, Watches, type WatchLoad } from './reads/index.ts';
+import { CatchUp, Expiry, Leader, ReadIndex, type Replica, WritePath } from './replication/index.ts';
+import { ScrubRound, type ScrubScheduler } from './scrub/index.ts';
+
+/** The controller is told the indexes this often when nothing else happens. */
+export const REPORT_MS = 1_000;
+
+/** What the reads, hot keys and scrubs of all replicas of a node have in common. */
+export interface Shared {
+  readonly scrubs: ScrubScheduler;
+  readonly views: ReadViews;
+  readonly watches: WatchLoad;
+  /** Gets that were answered by what was read for another one, since the start. */
+  sharedReads: number;
+  /** Bytes of the copies of hot keys that are held here. */
+  keyCopyBytes: number;
+}
+
+/** One replica's time as leader of one epoch. */
+export class Leadership implements AtLeader {
+  readonly leader: Leader;
+  readonly writes: WritePath;
+  readonly readIndex: ReadIndex;
+  readonly watches: Watches;
+  readonly scrubs: ScrubRound;
+  readonly expiry: Expiry;
+  readonly salting: Salting;
+  readonly #catchUp: CatchUp;
+  #nextReportAt = 0;
+
+  constructor(replica: Replica, record: PartitionRecord, shared: Shared) {
+    const leader = new Leader(replica, record, (to) => this.readIndex.probe(to));
+    this.leader = leader;
+    this.#catchUp = new CatchUp(replica, leader);
+    this.writes = new WritePath(replica, leader);
+    this.readIndex = new ReadIndex(replica, leader);
+    this.watches = new Watches(replica, leader, shared.watches);
+    this.scrubs = new ScrubRound(replica, leader, shared.scrubs);
+    this.expiry = new Expiry(replica, leader);
+    this.salting = new Salting(replica, leader, this.writes, this.readIndex, shared);
+    leader.append({ kind: 'establish' });
+  }
+
+  /** Heartbeats and deadlines. */
+  tick(now: number): void {
+    this.leader.tick();
+    this.writes.throttle = this.#catchUp.tick();
+    this.writes.tick();
+    this.readIndex.tick();
+    this.watches.tick();
+    this.expiry.expireSessions();
+    this.scrubs.tick();
+    this.expiry.tick();
+    this.salting.tick();
+    if (now < this.#nextReportAt) return;
+    this.#nextReportAt = now + REPORT_MS;
+    this.leader.replica.touch();
+  }
+
+  /** Everything that waits is answered. */
+  end(): void {
+    this.writes.end();
+    this.readIndex.end();
+    this.watches.end();
+    this.salting.end();
+    this.scrubs.end();
+    this.leader.end();
+    this.#catchUp.end();
+  }
+}

@@ -1,0 +1,293 @@
+/**
+ * Drives one replica: hands each request, message, record and tick to the role or the service that it concerns, begins and ends its
+ * leaderships, and says what the controller is told of it. `flush` is the order in which everything becomes due. The rules are in the rooms.
+ */
+
+import { assert } from '../../common/errors.ts';
+import type { PartitionRecord } from '../../common/topology.ts';
+import type { GetOperation, PeerMessage, ReplicaReport, Request } from '../../wire/protocol/index.ts';
+import type { Host, RequestHandle } from './host/index.ts';
+import { relayOrder } from './hot-keys/index.ts';
+import { Leadership, REPORT_MS, type Shared } from './leadership.ts';
+import { LocalReads, QuorumReads, SharedGets, scan } from './reads/index.ts';
+import { Follower, type Leader, Replica, type ReplicaStart } from './replication/index.ts';
+import { ReplicaScrubs } from './scrub/index.ts';
+import { type Entry, isSaltCommand, userKey, type WriteResult } from './state/index.ts';
+
+/** One replica with its roles and services. */
+export class ReplicaDriver {
+  readonly replica: Replica;
+  readonly follower: Follower;
+  readonly scrubs: ReplicaScrubs;
+  leadership: Leadership | null = null;
+  readonly #shared: Shared;
+  readonly #gets: SharedGets;
+  readonly #localReads: LocalReads;
+  readonly #quorumReads: QuorumReads;
+  #reported: { readonly report: ReplicaReport; readonly at: number } | null = null;
+
+  constructor(host: Host, start: ReplicaStart, shared: Shared) {
+    const replica = new Replica(host, start, {
+      decided: (entry, result) => this.#decided(entry, result),
+      deposed: () => this.#deposed(),
+      switching: () => this.scrubs.close(),
+      damaged: (reason) => this.#damaged(reason),
+    });
+    this.replica = replica;
+    this.#shared = shared;
+    this.follower = new Follower(replica);
+    this.scrubs = new ReplicaScrubs(replica, shared.scrubs, () => this.leadership?.scrubs ?? null);
+    this.#gets = new SharedGets(replica, () => this.leadership, shared);
+    this.#localReads = new LocalReads(replica, this.#gets, () => this.leadership);
+    this.#quorumReads = new QuorumReads(replica, this.#gets);
+  }
+
+  // ---------------------------------------------------------------- events
+
+  /** Takes a checked request that needs the leader, which this replica is. `home`: the partition of its key. */
+  dispatch(handle: RequestHandle, request: Request, client: string, home: number): void {
+    const leadership = this.leadership!;
+    const { leader, writes, readIndex, watches, salting } = leadership;
+    const { operation, keyspace } = request;
+    leader.requests += 1;
+    if (request.get && home !== this.replica.partition) return salting.held.read(handle, request, home);
+    if (operation === 'get') {
+      const key = userKey(keyspace, request.key);
+      return readIndex.read(handle, () => this.#gets.add(handle, key));
+    }
+    if (operation === 'scan')
+      return readIndex.read(handle, () =>
+        scan(this.replica, leadership, this.#shared.views, handle, request),
+      );
+    if (leader.isPaused)
+      return this.replica.refuse(handle, 'NOT_LEADER', 'the leadership is being handed over', 5);
+    if (operation === 'watch') return readIndex.read(handle, () => watches.take(handle, request));
+    if (operation === 'salt') return salting.request(handle, userKey(keyspace, request.key), request.salt!);
+    writes.propose(handle, request, client);
+  }
+
+  /** Takes a checked get at a level that needs no leader. */
+  read(handle: RequestHandle, key: Uint8Array, get: GetOperation): void {
+    if (get.level === 'READ_QUORUM') this.#quorumReads.read(handle, key);
+    else this.#localReads.read(handle, key, get);
+  }
+
+  /** Takes a message of another replica. */
+  onMessage(node: string, message: PeerMessage): void {
+    const { replica, follower, leadership } = this;
+    if (!replica.usable || message.to !== replica.meta.replica) return;
+    const { epoch } = message;
+    const from = { id: message.from, node };
+    const ofEpoch = leadership?.leader.epoch === epoch ? leadership : null;
+    switch (message.body) {
+      case 'append':
+        assert(ofEpoch === null, 'one leader per epoch');
+        return follower.onAppend(from, epoch, message.append!);
+      case 'appendReply':
+        if (ofEpoch?.leader.onAppendReply(from.id, message.appendReply!)) ofEpoch.writes.acknowledge();
+        return;
+      case 'confirm':
+        return follower.onConfirm(from, epoch, message.confirm!);
+      case 'confirmReply':
+        return ofEpoch?.readIndex.onReply(from.id, message.confirmReply!);
+      case 'snapshotOffer':
+        return follower.onOffer(from, epoch, message.snapshotOffer!);
+      case 'snapshotPull':
+        return ofEpoch?.leader.onSnapshotPull(from.id, message.snapshotPull!);
+      case 'snapshotChunk':
+        return follower.onChunk(message.snapshotChunk!);
+      case 'scrub':
+        return this.scrubs.onMessage(from.id, epoch, message.scrub!);
+      case 'probe':
+        return this.#quorumReads.onProbe(from, message.probe!);
+      case 'probeReply':
+        return this.#quorumReads.onReply(from.id, epoch, message.probeReply!);
+      default:
+        return leadership === null
+          ? relayOrder(replica, message)
+          : leadership.salting.onMessage(from, message);
+    }
+  }
+
+  /** Takes a newer record that names this replica. */
+  onRecord(record: PartitionRecord): void {
+    this.replica.record = record;
+    this.replica.touch();
+    if (!this.replica.usable) return;
+    const leader = this.leadership?.leader;
+    if (leader?.epoch === record.epoch) leader.updateMembers(record);
+    else this.#tryLead();
+  }
+
+  /** The WAL is durable further. */
+  onDurable(): void {
+    this.replica.onDurable();
+    this.leadership?.leader.advanceCommit();
+    this.leadership?.writes.acknowledge();
+  }
+
+  tick(): void {
+    const { replica } = this;
+    if (replica.usable) replica.machine.flush();
+    this.leadership?.tick(replica.host.now);
+    this.#quorumReads.tick();
+    this.#localReads.tick();
+    this.follower.tick();
+    this.scrubs.tick();
+    replica.hasReads &&= this.#readsWait();
+  }
+
+  #readsWait(): boolean {
+    const { readIndex, watches } = this.leadership ?? {};
+    const all = [this.#gets, this.#localReads, this.#quorumReads, readIndex, watches];
+    return all.some((reads) => reads?.isIdle === false);
+  }
+
+  /** Carries out what has become due through the events since the last flush. */
+  flush(): void {
+    const { replica } = this;
+    if (!replica.usable) return;
+    this.follower.flushSeal();
+    this.#tryLead();
+    const { decidedIndex } = replica.machine;
+    replica.decide();
+    if (replica.hasReads) {
+      this.leadership?.readIndex.serve();
+      this.#localReads.serve();
+      this.#quorumReads.serve();
+      this.#quorumReads.flush();
+    }
+    this.leadership?.leader.flush();
+    if (replica.hasReads) {
+      this.leadership?.readIndex.flush();
+      if (replica.machine.decidedIndex > decidedIndex) this.leadership?.watches.serve();
+    }
+    this.follower.flush();
+    if (replica.hasReads) this.#gets.flush();
+  }
+
+  #decided(entry: Entry, result: WriteResult | null): void {
+    if (this.leadership !== null) {
+      const { leader, writes, salting } = this.leadership;
+      writes.decided(entry, result);
+      if (leader.gate !== null || isSaltCommand(entry.command)) salting.decided(entry);
+    }
+    if (entry.command.kind === 'scrub') this.scrubs.start(entry.index);
+  }
+
+  // ---------------------------------------------------------------- beginnings and ends
+
+  /** Leads if the record names this very process run, and the promise was made for that reservation. */
+  #tryLead(): void {
+    const { replica } = this;
+    const { record, meta, host } = replica;
+    const leader = record?.leader;
+    if (record === null || !leader || leader.replica !== meta.replica || this.leadership !== null) return;
+    if (leader.boot !== host.options.boot) return;
+    if (record.epoch !== meta.promiseEpoch || record.reservationId !== meta.reservationId) return;
+    if (!replica.promiseDurable || replica.log.lastEpoch >= record.epoch) return;
+    this.follower.endInstall('this replica leads now');
+    replica.setMeta({ ...meta, ledEpoch: record.epoch });
+    this.leadership = new Leadership(replica, record, this.#shared);
+    replica.leading = this.leadership.leader;
+    replica.event('info', 'leader_started', { epoch: record.epoch });
+  }
+
+  #deposed(): void {
+    const { leadership } = this;
+    this.leadership = null;
+    leadership?.end();
+  }
+
+  #damaged(reason: string): void {
+    this.scrubs.metDamage();
+    this.replica.stepDown(`damaged: ${reason}`);
+    this.follower.endInstall('damaged');
+    this.#endReads();
+  }
+
+  /** Ends for good: the node drops this replica. */
+  retire(reason: string): void {
+    this.replica.retired = true;
+    this.#endReads();
+    this.replica.stepDown(reason);
+    this.follower.endInstall(reason);
+    this.scrubs.close();
+    this.replica.machine.close();
+  }
+
+  #endReads(): void {
+    this.#quorumReads.end();
+    this.#localReads.end();
+    this.#gets.end();
+  }
+
+  // ---------------------------------------------------------------- what the controller is told
+
+  report(): ReplicaReport {
+    return buildReport(this.replica, this.leadership?.leader);
+  }
+
+  /** The report, if the last one is old or something has changed that matters at once. */
+  takeReport(now: number): ReplicaReport | null {
+    const last = this.#reported;
+    const isRecent = last !== null && now - last.at < REPORT_MS;
+    if (isRecent && saysTheSame(last.report, this.replica, this.leadership?.leader)) return null;
+    this.#reported = { report: this.report(), at: now };
+    return this.#reported.report;
+  }
+}
+
+function stateOf({ meta, leading, isLearner }: Replica): ReplicaReport['state'] {
+  if (meta.damaged) return 'damaged';
+  if (leading !== null) return 'leader';
+  return isLearner ? 'learner' : 'follower';
+}
+
+/** Builds the report of a replica as it is now. */
+function buildReport(replica: Replica, leader: Leader | undefined): ReplicaReport {
+  const { meta, log, machine, partition } = replica;
+  return {
+    partition,
+    replica: meta.replica,
+    state: stateOf(replica),
+    promiseEpoch: meta.promiseEpoch,
+    reservationId: meta.reservationId,
+    configuration: meta.configuration,
+    voters: meta.voters,
+    previousVoters: meta.previousVoters,
+    lastEpoch: log.lastEpoch,
+    lastIndex: log.lastIndex,
+    commitIndex: log.commitIndex,
+    appliedIndex: machine.appliedIndex,
+    ledEpoch: leader?.epoch ?? 0,
+    established: leader?.serving ?? false,
+    paused: leader?.isPaused ?? false,
+    levelTarget: leader?.levelTarget() ?? '',
+    levelLearners: leader?.levelLearners() ?? [],
+    // An installed snapshot counts once the base that it has given to the log is durable.
+    durableEpoch: replica.promiseDurable ? (log.epochAt(log.durableIndex) ?? 0) : 0,
+  };
+}
+
+/**
+ * Whether what is told at once is still as in the last report; indexes alone are told with the periodic ones. Asked after
+ * every flush, so it builds nothing.
+ */
+function saysTheSame(last: ReplicaReport, replica: Replica, leader: Leader | undefined): boolean {
+  const { meta } = replica;
+  return (
+    last.state === stateOf(replica) &&
+    last.promiseEpoch === meta.promiseEpoch &&
+    last.configuration === meta.configuration &&
+    last.ledEpoch === (leader?.epoch ?? 0) &&
+    last.established === (leader?.serving ?? false) &&
+    last.paused === (leader?.isPaused ?? false) &&
+    last.levelTarget === (leader?.levelTarget() ?? '') &&
+    sameTexts(last.levelLearners, leader?.levelLearners() ?? [])
+  );
+}
+
+function sameTexts(one: readonly string[], other: readonly string[]): boolean {
+  return one.length === other.length && one.every((text, at) => text === other[at]);
+}

@@ -1,0 +1,84 @@
+/**
+ * What a state machine begins with: nothing, or what the store has applied, with the deduplication table brought up to it from the log.
+ */
+
+import { NO_BYTES } from '../../../common/bytes.ts';
+import type { RecoveredReplica } from '../../wal/types.ts';
+import { isBlind } from './apply.ts';
+import { type DedupLimits, DedupTable } from './dedup-table.ts';
+import { decodeEntry } from './entry.ts';
+import { EpochStarts } from './epoch-starts.ts';
+import {
+  type AppliedMark,
+  behindApplied,
+  DamagedRowError,
+  decodeApplied,
+  openRow,
+  TABLE_DEDUP,
+  TABLE_EPOCHS,
+  TABLE_META,
+  TABLE_OUTCOMES,
+} from './layout.ts';
+import { type MachineState, Outcomes } from './machine.ts';
+import { SaltSets } from './salt-sets.ts';
+
+const BLANK: AppliedMark = { index: 0, epoch: 0, logTime: 0 };
+
+/** Returns the state before the first entry. */
+export function blankState(limits: DedupLimits): MachineState {
+  const tables = { epochs: new EpochStarts(), salts: new SaltSets(), outcomes: new Outcomes(0, null) };
+  return { mark: BLANK, dedup: new DedupTable(limits), ...tables, checkpointIndex: 0 };
+}
+
+/** Reads what the store has applied of a copy; `get` returns the only row of a table. Throws `DamagedRowError`, and what `get` throws. */
+export function readState(get: (table: number) => Uint8Array | undefined, limits: DedupLimits): MachineState {
+  const rowOf = (table: number): Buffer | null => {
+    const bytes = get(table);
+    return bytes === undefined ? null : openRow(NO_BYTES, bytes);
+  };
+  const [applied, table, starts] = [TABLE_META, TABLE_DEDUP, TABLE_EPOCHS].map(rowOf);
+  const { dedup, index } = table
+    ? DedupTable.decode(table, limits)
+    : { dedup: new DedupTable(limits), index: 0 };
+  const mark = applied ? decodeApplied(applied) : BLANK;
+  const salts = SaltSets.decode(behindApplied(applied ?? NO_BYTES));
+  const epochs = EpochStarts.decode(starts ?? NO_BYTES);
+  if (epochs.lastEpoch !== mark.epoch)
+    throw new DamagedRowError('the starts of epochs do not fit the applied mark');
+  const outcomes = new Outcomes(mark.index, rowOf(TABLE_OUTCOMES));
+  return { mark, salts, epochs, outcomes, dedup, checkpointIndex: index };
+}
+
+/** Repeats the deduplication effects of entries that the store has applied since the table was written. */
+export function replayDedup(
+  dedup: DedupTable,
+  entries: Iterable<{ index: number; payload: Uint8Array }>,
+  appliedIndex: number,
+): void {
+  for (const { index, payload } of entries) {
+    if (index > appliedIndex) return;
+    const { command, requestId, timestamp } = decodeEntry(payload);
+    if (command.kind === 'expireSessions') dedup.expire(command.before);
+    if (requestId === null) continue;
+    if (dedup.lookup(requestId, timestamp).kind !== 'new') continue;
+    dedup.record(requestId, index, !isBlind(command), timestamp);
+  }
+}
+
+/** Why what was recovered cannot be a state this replica was in; null when it is consistent. */
+export function restoreProblem(
+  recovered: RecoveredReplica,
+  applied: AppliedMark,
+  tableIndex: number,
+): string | null {
+  const { meta, firstIndex, lastIndex, epochs } = recovered;
+  if (meta.damaged) return 'found damaged before';
+  if ((epochs[epochs.length - 1]?.epoch ?? 0) > meta.promiseEpoch) return 'the log is ahead of the promise';
+  if (applied.index < meta.baseIndex) return `the store lacks the snapshot at ${meta.baseIndex}`;
+  if (applied.index > lastIndex)
+    return `the store has applied ${applied.index}, the WAL ends at ${lastIndex}`;
+  if (tableIndex > applied.index) return 'the deduplication table is ahead of the store';
+  if (firstIndex > tableIndex + 1)
+    return `the WAL starts at ${firstIndex}, the store needs ${tableIndex + 1}`;
+  return null;
+}
