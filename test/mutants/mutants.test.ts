@@ -43,7 +43,7 @@ describe('is no catch:', { timeout: TRIAL_MS }, () => {
     ['a syntax error', ')'],
     ['a name that is not there', 'nowhere()'],
   ])('%s', async (_, first) => {
-    const trial = units.run('never lets a request take effect twice', [{ in: 'Sessions.lookup', first }]);
+    const trial = units.run('never lets a request take effect twice', [{ in: 'DedupTable.lookup', first }]);
     await expect(trial).rejects.toThrow('no catch');
   });
 

@@ -40,6 +40,7 @@ export class ReplicaSet {
   /** What drives each of them. */
   readonly drivers = new Map<number, ReplicaDriver>();
   readonly #host: Host;
+  readonly #appendWal: Host['appendWal'];
   readonly #shared: Shared;
   readonly #limits: DedupLimits;
   /** Whose rows are still there, by the record that drops them. */
@@ -52,6 +53,7 @@ export class ReplicaSet {
   /** `newestGeneration`: no copy made by an earlier process run has a generation at or above it. */
   constructor(host: Host, shared: Shared, newestGeneration: number) {
     this.#host = host;
+    this.#appendWal = host.appendWal.bind(host);
     this.#shared = shared;
     this.#limits = dedupLimits(host.options);
     this.#newestGeneration = newestGeneration;
@@ -83,7 +85,7 @@ export class ReplicaSet {
       commitEpoch: mark.epoch,
       logTime: mark.logTime,
     };
-    const log = new ReplicaLog(partition, (record) => this.#host.appendWal(record), start, recovered.epochs);
+    const log = new ReplicaLog(partition, this.#appendWal, start, recovered.epochs);
     try {
       replayDedup(dedup, input.entries(partition, checkpointIndex + 1), mark.index);
       log.load([...input.entries(partition, mark.index + 1)]);
@@ -146,7 +148,7 @@ export class ReplicaSet {
   /** Adds a replica that holds nothing, and whose log ends at `index`. */
   #addBlank(partition: number, meta: ReplicaMeta, index: number): ReplicaDriver {
     const start = { baseIndex: index, baseEpoch: 0, lastIndex: index, commitIndex: index, logTime: 0 };
-    const log = new ReplicaLog(partition, (record) => this.#host.appendWal(record), start, []);
+    const log = new ReplicaLog(partition, this.#appendWal, start, []);
     const mark = { index, epoch: 0, logTime: 0 };
     return this.#add({ meta, log, state: { ...blankState(this.#limits), mark, checkpointIndex: index } });
   }

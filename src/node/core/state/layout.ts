@@ -118,12 +118,6 @@ export function storeRange(
   };
 }
 
-/** The range of the values of one copy of a partition that clients can name. */
-function valueRange(partition: number, generation: number): { from: Buffer; to: Buffer } {
-  const { from } = storeRange(partition, generation, TABLE_VALUES);
-  return { from, to: storeKey(partition, generation, TABLE_VALUES, Buffer.of(RECORD_MARK)) };
-}
-
 /** Row key of a write's stored result. */
 export function resultRow(client: string, sequence: number): Buffer {
   const buffer = Buffer.allocUnsafe(24);
