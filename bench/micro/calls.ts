@@ -6,7 +6,7 @@ import { tracingChannel } from 'node:diagnostics_channel';
 import type { Bench } from 'tinybench';
 import { createClient } from '#src/client/api/client.ts';
 import type { OperationTrace } from '#src/client/engine/tracing.ts';
-import type { SessionHandlers } from '#src/wire/protocol/contract.ts';
+import type { RequestStreamHandlers } from '#src/wire/protocol/contract.ts';
 import type { Reply, Value, Welcome } from '#src/wire/protocol/messages.ts';
 import { BATCH, VALUE } from './samples.ts';
 
@@ -20,7 +20,7 @@ const value: Value = {
 };
 
 /** A session whose answers all leave at the end of the turn, as over the wire. */
-function openSession(_address: string, _hello: unknown, handlers: SessionHandlers) {
+function openStream(_address: string, _hello: unknown, handlers: RequestStreamHandlers) {
   let replies: Reply[] = [];
   setImmediate(() => handlers.onWelcome(WELCOME));
   return {
@@ -44,7 +44,7 @@ const noWatch = () => {
 
 /** Adds the calls. */
 export function addCalls(bench: Bench): void {
-  const db = createClient({ openSession, watchTopology: noWatch }, 'ringkeep://127.0.0.1:7400');
+  const db = createClient({ openStream, watchTopology: noWatch }, 'ringkeep://127.0.0.1:7400');
   const keys = Array.from({ length: BATCH }, (_, number) => `user${number}`);
   const gets = async (): Promise<void> => {
     await Promise.all(keys.map((key) => db.get(key)));

@@ -3,8 +3,7 @@
  * INVARIANT: a cluster that runs already is worked on only if it is named by --url: no environment variable is enough.
  */
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { count, withJson } from '#src/cli/common-options.ts';
-import { EXIT, showError } from '#src/cli/output.ts';
+import { count, EXIT, showError, withJson } from '#src/cli/shared/index.ts';
 import type { ChaosFlags } from './main.ts';
 import { SCENARIOS, TOGETHER_MAX } from './plan.ts';
 

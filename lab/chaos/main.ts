@@ -4,11 +4,17 @@
  * INVARIANT: the status is 0 only if nothing was broken and something was shown to hold.
  */
 import { writeFile } from 'node:fs/promises';
-import { unreachable, requireWritable, EXIT, print } from './shared/index.ts';
+import { EXIT, print, requireWritable, unreachable } from '#src/cli/shared/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { toJson } from '#src/common/text.ts';
 import { aligned } from '../report/index.ts';
-import { type ChaosCluster, type FaultFamily, type ProcessCluster, RunningCluster, type Target } from './cluster/index.ts';
+import {
+  type ChaosCluster,
+  type FaultFamily,
+  type ProcessCluster,
+  RunningCluster,
+  type Target,
+} from './cluster/index.ts';
 import { DRIVERS, type PossibleFault, RUNNING_DRIVERS } from './faults/index.ts';
 import { ownTarget } from './own-target.ts';
 import { renderChaos } from './page.ts';

@@ -6,7 +6,7 @@
 import { createReadStream } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { type Command, InvalidArgumentError } from 'commander';
-import { withJson, requireFile, requireWritable, EXIT, print, showError } from './shared/index.ts';
+import { EXIT, print, requireFile, requireWritable, showError, withJson } from '#src/cli/shared/index.ts';
 import type { HistoryEvent } from '#src/common/history.ts';
 import { toJson } from '#src/common/text.ts';
 import { aligned } from '../report/index.ts';

@@ -263,7 +263,7 @@ export const SERVER_STREAMS_MAX = 1_024;
 /** Unary calls that one server answers at a time. */
 export const UNARY_IN_FLIGHT_MAX = 1_024;
 /** Unsent bytes of one stream before its sender is told no: requests, replication, topology and control. */
-export const SESSION_SEND_BYTES_MAX = 64 * 1024 * 1024;
+export const STREAM_SEND_BYTES_MAX = 64 * 1024 * 1024;
 export const PEER_SEND_BYTES_MAX = 64 * 1024 * 1024;
 export const PUSH_SEND_BYTES_MAX = 32 * 1024 * 1024;
 /** Unsent reply bytes over all sessions and unary calls of one server; near it, values are answered with OVERLOADED. */

@@ -3,6 +3,7 @@
  * the node does is decided in `core/`; this file only puts the parts together.
  * INVARIANT: nothing is answered before the WAL's tail has been made durable again (`openWal` does that first).
  */
+
 import { DiskError } from '../common/disk/disk.ts';
 import type { RingkeepError } from '../common/errors.ts';
 import * as limits from '../common/limits.ts';
@@ -22,7 +23,7 @@ import {
   type Welcome,
 } from '../wire/protocol/index.ts';
 import { createHttpServer, createServer, type HttpServer, type WireServer } from '../wire/server/index.ts';
-import { NodeCore } from './core/node-core.ts';
+import { NodeCore } from './core/index.ts';
 import { Findings } from './damage/index.ts';
 import { type Format, TopologyFile } from './meta/index.ts';
 import {

@@ -6,15 +6,14 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay, setImmediate as nextTurn } from 'node:timers/promises';
+import { ACKS, checkNames, encodeKey } from '../client/calls/index.ts';
 import { type ConnectOptions, connect, type Key, type RingkeepClient } from '../client/index.ts';
-import { ACKS } from '../client/options.ts';
-import { checkNames, encodeKey } from '../client/calls/index.ts';
 import { RingkeepError } from '../common/errors.ts';
 import { partitionOf } from '../common/hash.ts';
 import { REQUEST_TIMEOUT_MS_MAX, TTL_MS_MAX } from '../common/limits.ts';
 import { createLog, silentLog } from '../common/log.ts';
 import { createRandom, type Random } from '../common/random.ts';
-import type { Leadership } from '../node/core/leadership.ts';
+import type { Leader } from '../node/core/index.ts';
 import { type RunningRouter, startRouter } from '../router/index.ts';
 import type { Services } from '../wire/protocol/index.ts';
 import type { LossOptions, TestCluster, TestNode } from './api.ts';
@@ -282,9 +281,7 @@ export class LocalCluster implements TestCluster {
   }
 
   async #unsaltAll(): Promise<void> {
-    const salted = this.#overview
-      .led()
-      .flatMap(({ leadership: { salts, counters } }) => [...salts.report(), ...counters.report()]);
+    const salted = this.#overview.led().flatMap(({ salting }) => salting.report());
     if (salted.length === 0) return;
     const db = this.connect();
     for (const { key, keyspace } of salted) await db.admin.unsalt(key, keyspace === '' ? {} : { keyspace });
@@ -294,7 +291,7 @@ export class LocalCluster implements TestCluster {
   /** A new leader begins anew. */
   #emptyAll(): Promise<void> {
     const left = new Set(this.#overview.leaders.keys());
-    const begun = new Map<Leadership, ReturnType<Eraser['empty']>>();
+    const begun = new Map<Leader, ReturnType<Eraser['empty']>>();
     return this.#until(async () => {
       let missing = 'a partition has no leader';
       const steps = this.#overview.led().map(async (led) => {

@@ -73,7 +73,7 @@ export function intercept(network: Network, own: string, services: Services, onC
   const all: { -readonly [Name in keyof Services]: Services[Name] } = {};
   if (keyValue)
     all.keyValue = {
-      onSession: (peer, end) => stream(ways(peer), end, (to) => keyValue.onSession(peer, to)),
+      onStream: (peer, end) => stream(ways(peer), end, (to) => keyValue.onStream(peer, to)),
     };
   if (topology)
     all.topology = { onWatch: (peer, end) => stream(ways(peer), end, (to) => topology.onWatch(peer, to)) };

@@ -16,11 +16,11 @@ export class LostReplies {
   /** Returns the sessions of a server, with losses for those of clients. */
   before(handler: KeyValueHandler): KeyValueHandler {
     return {
-      onSession: (peer, connection) => {
-        if (peer.hello.role === 'router') return handler.onSession(peer, connection);
+      onStream: (peer, connection) => {
+        if (peer.hello.role === 'router') return handler.onStream(peer, connection);
         /** The writes that have come after an order, by id. */
         const writes = new Map<number, Request>();
-        const sink = handler.onSession(peer, {
+        const sink = handler.onStream(peer, {
           get bufferedBytes() {
             return connection.bufferedBytes;
           },

@@ -52,7 +52,7 @@ async function expectAlive(cluster: ProcessCluster, pids: readonly number[]): Pr
 /** The code that a session with this hello ends with. */
 function sessionEnd(address: string, hello: Hello): Promise<string> {
   return new Promise((resolve) => {
-    grpcConnector.openSession(address, hello, {
+    grpcConnector.openStream(address, hello, {
       onWelcome: () => resolve('welcomed'),
       onReplies: () => {},
       onGoaway: () => {},

@@ -11,7 +11,13 @@ import { createRandom } from '../../src/common/random.ts';
 import { runCommand } from '../support/command.ts';
 import { makeValues } from '../support/damage.ts';
 import { passThrough, underLoad } from '../support/faults.ts';
-import { eventually, ledBy, type ProcessCluster, prepareCluster, startCluster } from '../support/processes.ts';
+import {
+  eventually,
+  ledBy,
+  type ProcessCluster,
+  prepareCluster,
+  startCluster,
+} from '../support/processes.ts';
 import { expectEqualReplicas } from '../support/replicas.ts';
 
 const PARTITIONS = 6;

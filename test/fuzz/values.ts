@@ -5,7 +5,7 @@ import { CODEC_TAGS, decodeValue, encodeValue } from '../../src/client/calls/cod
 import { Session } from '../../src/client/calls/session.ts';
 import { positionsOf, tokenOf } from '../../src/client/features/watch-position.ts';
 import { CODEC_COUNTER, toJson } from '../../src/common/text.ts';
-import * as layout from '../../src/node/core/layout.ts';
+import * as layout from '../../src/node/core/state/layout.ts';
 import { oneOf, type Target } from './target.ts';
 
 const PLAIN = [

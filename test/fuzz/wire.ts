@@ -1,12 +1,13 @@
 /** What comes over the wire: every message of every method, the checks that stand behind the codecs, and replicated entries. */
-import fc from 'fast-check';
+
 import { fileURLToPath } from 'node:url';
 import { loadSync } from '@grpc/proto-loader';
+import fc from 'fast-check';
 import { RingkeepError } from '../../src/common/errors.ts';
-import { decodeEntry, encodeEntry, UnknownEntryError } from '../../src/node/core/entry.ts';
-import { checkClient, checkRequest, handleOf, partitionFor } from '../../src/node/core/requests.ts';
+import { checkClient, checkRequest, handleOf, partitionFor } from '../../src/node/core/admission.ts';
+import { decodeEntry, encodeEntry, UnknownEntryError } from '../../src/node/core/state/entry.ts';
 import { checkForwarded } from '../../src/router/proxy/proxy.ts';
-import { failureCodec, compiledCodecs } from '../../src/wire/codecs/compiled-codecs.ts';
+import { compiledCodecs, failureCodec } from '../../src/wire/codecs/compiled-codecs.ts';
 import { services } from '../../src/wire/codecs/services.ts';
 import { fromFailure } from '../../src/wire/protocol/failure.ts';
 import { answerHello, makeHello } from '../../src/wire/protocol/handshake.ts';

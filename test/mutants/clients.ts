@@ -8,7 +8,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     breaks: ['G1', 6],
     edits: [
       { in: 'WritePath.take', variable: 'early', to: '$ || (isBlind(command) && id.sessionTime > 0)' },
-      { in: 'WritePath.durable', property: 'durability', to: 'waiter.ack' },
+      { in: 'WritePath.succeed', first: "if (durability === 'leader') durability = arguments[0].ack" },
     ],
     simulation: 'splits',
     reason: /invariant 6/,
@@ -16,7 +16,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'a leader acknowledgement does not wait for the fsync',
     breaks: ['G3'],
-    edits: [{ in: 'WritePath.durable', read: 'durableIndex', to: 'Infinity' }],
+    edits: [{ in: 'WritePath.acknowledgeEarly', read: 'durableIndex', to: 'Infinity' }],
     simulation: 'splits',
     reason: /which is not durable there/,
   },
@@ -29,13 +29,13 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'deduplication is off',
     breaks: ['G4', 11],
-    edits: [{ in: 'Sessions.lookup', variable: 'seen', to: 'undefined' }],
+    edits: [{ in: 'DedupTable.lookup', variable: 'seen', to: 'undefined' }],
     test: 'lets a request take effect once and gives a retry',
   },
   {
     name: 'a session is opened however old its time is',
     breaks: ['G4', 11],
-    edits: [{ in: 'Sessions.lookup', read: 'windowMs', to: 'Infinity' }],
+    edits: [{ in: 'DedupTable.lookup', read: 'windowMs', to: 'Infinity' }],
     test: 'opens a session only with a session time of less',
   },
   {
@@ -53,7 +53,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'an idempotency key is forgotten',
     breaks: ['G4', 11],
-    edits: [{ in: 'Machine.perform', call: 'current', to: 'null' }],
+    edits: [{ in: 'applyRequest', call: 'current', to: 'null' }],
     simulation: 'plain',
     reason: /committed is|invariant 11|invariant 6/,
   },
@@ -93,7 +93,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'a batch writes what it can although a condition fails',
     breaks: ['G2'],
-    edits: [{ in: 'Machine.writeAll', read: 'result.kind', to: "$ === 'condition' ? 'applied' : $" }],
+    edits: [{ in: 'applyBatch', read: 'result.kind', to: "$ === 'condition' ? 'applied' : $" }],
     test: 'decides and stores what a simple model says',
   },
   {
@@ -111,7 +111,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'a partition keeps any number of sessions',
     breaks: ['G9'],
-    edits: [{ in: 'Sessions.lookup', read: 'sessionsMax', to: 'Infinity' }],
+    edits: [{ in: 'DedupTable.lookup', read: 'sessionsMax', to: 'Infinity' }],
     test: 'refuses a session beyond the bound',
   },
   {

@@ -27,10 +27,9 @@ function placeOf(address: string): string {
 
 /** Returns what a client at `place` opens its connections to nodes with. */
 export function directTransport(place: string, around: DirectSurroundings): SessionConnector {
-  const { openSession } = around.sessions.connector(place);
+  const { openStream } = around.sessions.connector(place);
   return {
-    openSession: (address, hello, handlers, options) =>
-      openSession(placeOf(address), hello, handlers, options),
+    openStream: (address, hello, handlers, options) => openStream(placeOf(address), hello, handlers, options),
     watchTopology: (address, _hello, handlers) =>
       new TopologyWatch(place, around.nodes.find(({ id }) => id === placeOf(address))!, handlers, around),
   };

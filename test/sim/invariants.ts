@@ -7,8 +7,13 @@
 import { crc32c } from '../../src/common/crc32c.ts';
 import { type PartitionRecord, quorumSize, type Replica } from '../../src/common/topology.ts';
 import type { RecoveredReplica, WalAppend } from '../../src/node/wal/contract.ts';
-import { REVISION_JUMP, rebuiltProblem, sameRecord, transitionProblem } from '../../src/router/controller/state/record-rules.ts';
-import type { ReplicaReport, SealReply, PeerMessage } from '../../src/wire/protocol/messages.ts';
+import {
+  REVISION_JUMP,
+  rebuiltProblem,
+  sameRecord,
+  transitionProblem,
+} from '../../src/router/controller/state/record-rules.ts';
+import type { PeerMessage, ReplicaReport, SealReply } from '../../src/wire/protocol/messages.ts';
 import { Facts, type NodeFacts, type PartitionFacts } from './facts.ts';
 import type { GhostPartition } from './ghost.ts';
 import { type ShadowLog, ShadowWal } from './shadow.ts';

@@ -6,8 +6,8 @@
 import type {
   Connector,
   KeyValueHandler,
-  SessionConnection,
-  SessionHandlers,
+  ReplyStream,
+  RequestStreamHandlers,
 } from '../../src/wire/protocol/contract.ts';
 import type { Reply, Request } from '../../src/wire/protocol/messages.ts';
 import type { World } from './world.ts';
@@ -80,9 +80,9 @@ export class RouterChecks {
   /** Stands in front of the proxy, on the side of the clients. `taken` is called after requests. */
   handler(proxy: KeyValueHandler, taken: () => void): KeyValueHandler {
     return {
-      onSession: (peer, connection) => {
+      onStream: (peer, connection) => {
         const open: Open = new Map();
-        const sink = proxy.onSession(peer, this.watched(connection, open));
+        const sink = proxy.onStream(peer, this.watched(connection, open));
         return {
           onRequests: (requests) => {
             for (const request of requests) this.take(open, peer.remote, request);
@@ -102,11 +102,11 @@ export class RouterChecks {
   }
 
   /** Stands behind the proxy, on the side of the nodes. */
-  connector(inner: Pick<Connector, 'openSession'>): Pick<Connector, 'openSession'> {
+  connector(inner: Pick<Connector, 'openStream'>): Pick<Connector, 'openStream'> {
     return {
-      openSession: (node, hello, handlers, options) => {
+      openStream: (node, hello, handlers, options) => {
         const sent = new Map<number, Send>();
-        const session = inner.openSession(node, hello, this.listening(handlers, sent), options);
+        const session = inner.openStream(node, hello, this.listening(handlers, sent), options);
         return {
           get ready() {
             return session.ready;
@@ -127,7 +127,7 @@ export class RouterChecks {
     };
   }
 
-  private listening(handlers: SessionHandlers, sent: ReadonlyMap<number, Send>): SessionHandlers {
+  private listening(handlers: RequestStreamHandlers, sent: ReadonlyMap<number, Send>): RequestStreamHandlers {
     return {
       onWelcome: (welcome) => handlers.onWelcome(welcome),
       onReplies: (replies) => {
@@ -142,7 +142,7 @@ export class RouterChecks {
     };
   }
 
-  private watched(connection: SessionConnection, open: Open): SessionConnection {
+  private watched(connection: ReplyStream, open: Open): ReplyStream {
     return {
       get bufferedBytes() {
         return connection.bufferedBytes;

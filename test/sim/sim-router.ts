@@ -50,9 +50,9 @@ export class SimRouter implements SessionServer, Housemate {
   }
 
   readonly handler: KeyValueHandler = {
-    onSession: (peer, connection) => {
+    onStream: (peer, connection) => {
       if (this.stopping) throw new RingkeepError('SHUTTING_DOWN', 'the process is stopping');
-      return this.serving!.onSession(peer, connection);
+      return this.serving!.onStream(peer, connection);
     },
   };
 

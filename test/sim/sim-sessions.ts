@@ -12,11 +12,11 @@ import type {
   Connector,
   KeyValueHandler,
   OpenOptions,
+  ReplyStream,
+  RequestSink,
+  RequestStream,
+  RequestStreamHandlers,
   ServerIdentity,
-  Session,
-  SessionConnection,
-  SessionHandlers,
-  SessionSink,
 } from '../../src/wire/protocol/contract.ts';
 import { fromFailure, toFailure } from '../../src/wire/protocol/failure.ts';
 import { answerHello, refuseWelcome } from '../../src/wire/protocol/handshake.ts';
@@ -40,7 +40,7 @@ export interface SessionServer {
 }
 
 /** What opens sessions from one place. */
-export type SessionConnector = Pick<Connector, 'openSession' | 'watchTopology'>;
+export type SessionConnector = Pick<Connector, 'openStream' | 'watchTopology'>;
 
 interface ToServer {
   hello: Hello | null;
@@ -79,7 +79,7 @@ export class SimSessions {
   /** Returns what a place opens its sessions with. */
   connector(place: string): SessionConnector {
     return {
-      openSession: (address, hello, handlers, options) =>
+      openStream: (address, hello, handlers, options) =>
         new CallerEnd(this, place, address, hello, handlers, options),
       watchTopology: () => {
         throw new Error('no topology is watched here');
@@ -99,7 +99,7 @@ export class SimSessions {
 }
 
 /** The end that has opened the session. */
-class CallerEnd implements Session {
+class CallerEnd implements RequestStream {
   readonly address: string;
   readonly bufferedBytes = 0;
   ready = false;
@@ -109,7 +109,7 @@ class CallerEnd implements Session {
   private readonly world: World;
   private readonly place: string;
   private readonly hello: Hello;
-  private readonly handlers: SessionHandlers;
+  private readonly handlers: RequestStreamHandlers;
   private pipe: SessionPipe | null = null;
   private unsent: ToServer | null = null;
   private closing = false;
@@ -120,7 +120,7 @@ class CallerEnd implements Session {
     place: string,
     address: string,
     hello: Hello,
-    handlers: SessionHandlers,
+    handlers: RequestStreamHandlers,
     options: OpenOptions = {},
   ) {
     this.sessions = sessions;
@@ -241,13 +241,13 @@ class CallerEnd implements Session {
 }
 
 /** The end that serves the session. */
-class ServerEnd implements SessionConnection {
+class ServerEnd implements ReplyStream {
   readonly bufferedBytes = 0;
   pipe!: SessionPipe;
   private readonly world: World;
   private readonly server: SessionServer;
   private readonly remote: string;
-  private sink: SessionSink | null = null;
+  private sink: RequestSink | null = null;
   private unsent: ToCaller | null = null;
   private over = false;
   /** Requests without an end mark. */
@@ -313,7 +313,7 @@ class ServerEnd implements SessionConnection {
       const welcome = answerHello(hello, server.identity(), server.inFlightMax);
       this.queue().welcome = welcome;
       const { protocol } = welcome;
-      this.sink = server.handler.onSession({ hello, protocol, remote: this.remote }, this);
+      this.sink = server.handler.onStream({ hello, protocol, remote: this.remote }, this);
     } catch (error) {
       if (!(error instanceof RingkeepError)) throw error;
       this.fail(error);
@@ -364,7 +364,7 @@ export function nodeServer(node: SimNode, inFlightMax: number, partitions: numbe
       valueBytesMax: 0,
     }),
     handler: {
-      onSession: (_peer, connection) => {
+      onStream: (_peer, connection) => {
         const number = node.accept(NO_BYTES, (reply) => connection.reply([reply]))!;
         return {
           onRequests: (requests) => {

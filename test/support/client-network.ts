@@ -9,7 +9,7 @@ import { assert, RingkeepError } from '../../src/common/errors.ts';
 import { partitionOf } from '../../src/common/hash.ts';
 import { PROTOCOL_MAX } from '../../src/common/limits.ts';
 import type { AckLevel, NodeRecord, PartitionRecord, Topology } from '../../src/common/topology.ts';
-import type { Connector, SessionHandlers, WatchHandlers } from '../../src/wire/protocol/contract.ts';
+import type { Connector, RequestStreamHandlers, WatchHandlers } from '../../src/wire/protocol/contract.ts';
 import { NO_DETAILS } from '../../src/wire/protocol/failure.ts';
 import { answerHello } from '../../src/wire/protocol/handshake.ts';
 import type { BatchItem, Failure, Hello, Receipt, Reply, Request } from '../../src/wire/protocol/messages.ts';
@@ -91,8 +91,8 @@ export class ScriptedNetwork {
     return this;
   }
 
-  readonly transport: Pick<Connector, 'openSession' | 'watchTopology'> = {
-    openSession: (address, hello, handlers) => openSession(this.#servers.get(address), hello, handlers),
+  readonly transport: Pick<Connector, 'openStream' | 'watchTopology'> = {
+    openStream: (address, hello, handlers) => openStream(this.#servers.get(address), hello, handlers),
     watchTopology: (address, hello, handlers) => watch(this.#servers.get(address), hello, handlers),
   };
 }
@@ -126,7 +126,7 @@ class Line {
   }
 }
 
-function openSession(server: ScriptedServer | undefined, hello: Hello, handlers: SessionHandlers) {
+function openStream(server: ScriptedServer | undefined, hello: Hello, handlers: RequestStreamHandlers) {
   const line = new Line((error) => handlers.onEnd(error));
   const open = new Set<number>();
   const session: ScriptedSession = {
@@ -174,7 +174,7 @@ function openSession(server: ScriptedServer | undefined, hello: Hello, handlers:
 function welcome(
   server: ScriptedServer | undefined,
   hello: Hello,
-  handlers: SessionHandlers,
+  handlers: RequestStreamHandlers,
   session: ScriptedSession,
   line: Line,
 ): void {

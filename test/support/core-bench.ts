@@ -5,12 +5,21 @@
 import { PROTOCOL_MAX } from '../../src/common/limits.ts';
 import { makeReplicaId } from '../../src/common/replica-id.ts';
 import type { NodeRecord, PartitionRecord, Replica as ReplicaName } from '../../src/common/topology.ts';
-import type { CoreEvent, Effects, StoreEffect } from '../../src/node/core/effects.ts';
+import type { CoreEvent, Effects } from '../../src/node/core/host/effects.ts';
 import { NodeCore } from '../../src/node/core/node-core.ts';
-import type { Replica } from '../../src/node/core/replica.ts';
+import type { ReplicaDriver } from '../../src/node/core/replica-driver.ts';
+import type { Replica } from '../../src/node/core/replication/replica.ts';
+import type { StoreEffect } from '../../src/node/core/state/store-queue.ts';
 import type { StoreRow, StoreView } from '../../src/node/store/contract.ts';
 import type { ReplicaMeta, WalEntry } from '../../src/node/wal/contract.ts';
-import type { Reply, Request, SealReply, CounterOrderKind, PeerMessage, Scrub } from '../../src/wire/protocol/messages.ts';
+import type {
+  CounterOrderKind,
+  PeerMessage,
+  Reply,
+  Request,
+  Scrub,
+  SealReply,
+} from '../../src/wire/protocol/messages.ts';
 import { spokenAt } from '../../src/wire/protocol/versions.ts';
 
 const WALL_START = 1_000_000;
@@ -164,6 +173,10 @@ export class BenchNode {
 
   get replica(): Replica {
     return this.core.replicas.byPartition.get(0)!;
+  }
+
+  get driver(): ReplicaDriver {
+    return this.core.replicas.drivers.get(0)!;
   }
 
   /** Names of the events so far. */

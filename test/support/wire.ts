@@ -4,11 +4,11 @@ import { grpcConnector } from '../../src/wire/dial/connections.ts';
 import type {
   KeyValueHandler,
   Peer,
+  ReplyStream,
+  RequestSink,
+  RequestStream,
   ServerIdentity,
   Services,
-  Session,
-  SessionConnection,
-  SessionSink,
 } from '../../src/wire/protocol/contract.ts';
 import { makeHello } from '../../src/wire/protocol/handshake.ts';
 import type { Credit, Hello, Reply, Request, Welcome } from '../../src/wire/protocol/messages.ts';
@@ -95,9 +95,9 @@ export function valueReply(id: number, value: Uint8Array): Reply {
 }
 
 /** A session as the server's handler saw it, with everything that it got. */
-export class SeenSession implements SessionSink {
+export class SeenSession implements RequestSink {
   readonly peer: Peer;
-  readonly connection: SessionConnection;
+  readonly connection: ReplyStream;
   readonly requests: Request[] = [];
   readonly batches: number[] = [];
   readonly cancels: number[] = [];
@@ -105,7 +105,7 @@ export class SeenSession implements SessionSink {
   ends = 0;
   readonly #answer: ((request: Request) => Reply | undefined) | undefined;
 
-  constructor(peer: Peer, connection: SessionConnection, answer?: (request: Request) => Reply | undefined) {
+  constructor(peer: Peer, connection: ReplyStream, answer?: (request: Request) => Reply | undefined) {
     this.peer = peer;
     this.connection = connection;
     this.#answer = answer;
@@ -142,7 +142,7 @@ export function recorder(
   const sessions: SeenSession[] = [];
   return {
     sessions,
-    onSession: (peer, connection) => {
+    onStream: (peer, connection) => {
       const session = new SeenSession(peer, connection, answer);
       sessions.push(session);
       return session;
@@ -152,7 +152,7 @@ export function recorder(
 
 /** A session as its client saw it. */
 export interface SeenClient {
-  session: Session;
+  session: RequestStream;
   welcome: Welcome | undefined;
   replies: Map<number, Reply>;
   messages: number;
@@ -173,7 +173,7 @@ export function openClient(
     ends: [],
   };
   const client = seen as SeenClient;
-  client.session = grpcConnector.openSession(
+  client.session = grpcConnector.openStream(
     address,
     makeHello({ role: 'client', ...hello }),
     {

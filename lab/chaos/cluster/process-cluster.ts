@@ -163,7 +163,7 @@ export class ProcessCluster implements ChaosCluster {
   /** The protocol version that a process speaks with this one, as its welcome says. Rejects with RingkeepError. */
   protocolOf({ address }: ClusterProcess): Promise<number> {
     return new Promise((resolve, reject) => {
-      const session = grpcConnector.openSession(address, makeHello({ role: 'client' }), {
+      const session = grpcConnector.openStream(address, makeHello({ role: 'client' }), {
         onWelcome: ({ protocol }) => {
           resolve(protocol);
           session.close();

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import type { ScrubReply, StatusReply } from '../wire/protocol/messages.ts';
+import type { ScrubReply, StatusReply } from '#src/wire/protocol/messages.ts';
 import type { ClusterProcess } from './process.ts';
 import type { ProcessCluster } from './process-cluster.ts';
 import { OwnRecovery } from './recovery.ts';

@@ -21,7 +21,7 @@ import {
   makeHello,
   type Reply,
   type Request,
-  type Session,
+  type RequestStream,
 } from '#src/wire/protocol/index.ts';
 import { keysIn, rawRequest } from '../workload/index.ts';
 
@@ -63,7 +63,7 @@ function requestOf(id: number, part: Partial<Request>): Request {
 
 /** Sends writes to one partition as fast as the transport takes them. */
 class Flood {
-  readonly #session: Session;
+  readonly #session: RequestStream;
   readonly #partition: number;
   readonly #partitions: number;
   readonly #open = new Map<number, string>();
@@ -74,7 +74,7 @@ class Flood {
     this.#partitions = partitions;
     this.#partition = Math.floor(Math.random() * partitions);
     const hello = makeHello({ role: 'client', clientId: randomBytes(CLIENT_ID_BYTES) });
-    this.#session = grpcConnector.openSession(address, hello, {
+    this.#session = grpcConnector.openStream(address, hello, {
       onWelcome: () => {},
       onReplies: (replies) => {
         for (const reply of replies) this.#take(reply);

@@ -5,10 +5,18 @@
 import { cp, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { RingkeepError } from '#src/common/errors.ts';
-import { CHECKED_NAME, decodeChecked, tableName } from '#src/common/tables/manifest.ts';
-import { StoreFiles } from '#src/common/tables/files.ts';
-import { type ActiveFault, ANYWHERE, type FaultContext, type FaultDriver, missingVoters, pick, pickNode, UNMET } from './fault.ts';
-import { type ClusterProcess, eventually, STEP_MS, revive } from '../cluster/index.ts';
+import { CHECKED_NAME, decodeChecked, StoreFiles, tableName } from '#src/common/tables/index.ts';
+import { type ClusterProcess, eventually, revive, STEP_MS } from '../cluster/index.ts';
+import {
+  type ActiveFault,
+  ANYWHERE,
+  type FaultContext,
+  type FaultDriver,
+  missingVoters,
+  pick,
+  pickNode,
+  UNMET,
+} from './fault.ts';
 import { bitIn } from './table-parts.ts';
 
 const CONFIRM_MS = 15_000;

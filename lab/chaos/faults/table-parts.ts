@@ -1,6 +1,15 @@
 /** Finds a bit of a whole table whose flipping damages a given part of it. In a compressed block it tries out what a flip comes to. */
 import type { Random } from '#src/common/random.ts';
-import { BlockReader, decodeFooter, FOOTER_BYTES, type Handle, TAG_BYTES, TRAILER_BYTES, unpack, Varints } from '#src/common/tables/block.ts';
+import {
+  BlockReader,
+  decodeFooter,
+  FOOTER_BYTES,
+  type Handle,
+  TAG_BYTES,
+  TRAILER_BYTES,
+  unpack,
+  Varints,
+} from '#src/common/tables/index.ts';
 
 /** `tags` tell versions and deletions; `lengths` are those of entries, and what Snappy needs to unpack a block. */
 export const TABLE_PARTS = [

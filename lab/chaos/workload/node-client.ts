@@ -4,11 +4,18 @@
  */
 import { randomBytes } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
-import { decodeValue } from '../../client/calls/index.ts';
+import { decodeValue } from '#src/client/calls/index.ts';
 import { CLIENT_ID_BYTES } from '#src/common/limits.ts';
 import { toJson } from '#src/common/text.ts';
 import { grpcConnector } from '#src/wire/dial/index.ts';
-import { LINEARIZABLE_GET, makeHello, QUORUM_GET, type Reply, type Request, type Session } from '#src/wire/protocol/index.ts';
+import {
+  LINEARIZABLE_GET,
+  makeHello,
+  QUORUM_GET,
+  type Reply,
+  type Request,
+  type RequestStream,
+} from '#src/wire/protocol/index.ts';
 import { rawRequest } from './raw-request.ts';
 
 const TIME_MS = 2_000;
@@ -30,7 +37,7 @@ export class NodeClient {
   /** The session is over; it does not come back. */
   ended = false;
   readonly #open = new Map<number, (reply: Reply) => void>();
-  readonly #session: Session;
+  readonly #session: RequestStream;
   #nextId = 1;
   /** A leader tells its log time before it opens a session for deduplication. */
   #logTime = 0;
@@ -41,7 +48,7 @@ export class NodeClient {
   constructor(address: string, keyspace: string, clientId: Uint8Array = randomBytes(CLIENT_ID_BYTES)) {
     this.#keyspace = keyspace;
     const hello = makeHello({ role: 'client', clientId });
-    this.#session = grpcConnector.openSession(address, hello, {
+    this.#session = grpcConnector.openStream(address, hello, {
       onWelcome: () => {},
       onReplies: (replies) => {
         for (const reply of replies) this.#take(reply);

@@ -7,11 +7,34 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { RingkeepError } from '../../common/errors.ts';
-import { formatBytes } from '../../common/report/format.ts';
+import { formatBytes } from '../../common/format.ts';
 import { quorumSize, type Replica } from '../../common/topology.ts';
 import { grpcConnector } from '../../wire/dial/index.ts';
-import { badReplicas, makeHello, type PartitionScrub, type ScrubOrder, type ScrubReply, type ScrubState, withRepair } from '../../wire/protocol/index.ts';
-import { atCluster, clusterStatus, count, REACH_MS, withJson, withUrl, answerByStatus, EXIT, showError, showLine, type ClusterOptions, plural, printResult, type SetStatus } from '../shared/index.ts';
+import {
+  badReplicas,
+  makeHello,
+  type PartitionScrub,
+  type ScrubOrder,
+  type ScrubReply,
+  type ScrubState,
+  withRepair,
+} from '../../wire/protocol/index.ts';
+import {
+  answerByStatus,
+  atCluster,
+  type ClusterOptions,
+  clusterStatus,
+  count,
+  EXIT,
+  plural,
+  printResult,
+  REACH_MS,
+  type SetStatus,
+  showError,
+  showLine,
+  withJson,
+  withUrl,
+} from '../shared/index.ts';
 
 const POLL_MS = 250;
 /** A router that is away for longer than this ends the command, with what is known by then. */

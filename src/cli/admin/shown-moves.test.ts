@@ -1,7 +1,15 @@
 import { describe, expect, it } from 'vitest';
 import { MOVE_SETTINGS } from '../../common/topology.ts';
-import type { Move, MovesReply } from '../wire/protocol/messages.ts';
-import { endText, estimateSeconds, movesLines, openMoveText, planText, progressText, showMoves } from './shown-moves.ts';
+import type { Move, MovesReply } from '../../wire/protocol/messages.ts';
+import {
+  endText,
+  estimateSeconds,
+  movesLines,
+  openMoveText,
+  planText,
+  progressText,
+  showMoves,
+} from './shown-moves.ts';
 
 const MIB = 1024 ** 2;
 

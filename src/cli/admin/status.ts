@@ -5,13 +5,24 @@
  */
 import type { Command } from 'commander';
 import { RingkeepError } from '../../common/errors.ts';
-import { SLOW_BATCH_MS, type StorageFigures } from '../../node/storage-figures.ts';
-import { formatBytes } from '../../common/report/format.ts';
+import { formatBytes } from '../../common/format.ts';
+import { SLOW_BATCH_MS } from '../../common/limits.ts';
 import type { NodeRecord, PartitionRecord } from '../../common/topology.ts';
+import type { StorageFigures } from '../../node/store/index.ts';
 import type { RouterFigures } from '../../router/index.ts';
 import type { StatusReply } from '../../wire/protocol/index.ts';
+import {
+  type ClusterOptions,
+  clusterStatus,
+  count,
+  figuresIn,
+  print,
+  printJson,
+  statusAt,
+  table,
+  withCluster,
+} from '../shared/index.ts';
 import { type ShownAcks, showAcks } from './ack.ts';
-import { type ClusterOptions, clusterStatus, count, statusAt, withCluster, print, printJson, table, figuresIn } from '../shared/index.ts';
 import { askMoves } from './moves.ts';
 import { damageIn, damageLines } from './shown-damage.ts';
 import { movesLines, openMoveText, type ShownMoves, showMoves } from './shown-moves.ts';

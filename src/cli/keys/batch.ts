@@ -5,11 +5,25 @@
 import { readFile } from 'node:fs/promises';
 import { buffer } from 'node:stream/consumers';
 import type { Command } from 'commander';
-import { JsonText } from '../client/calls/index.ts';
+import { JsonText } from '../../client/calls/index.ts';
 import type { BatchOperation, BatchReceipt } from '../../client/index.ts';
 import { savedText } from '../../common/saved-text.ts';
 import { toJson } from '../../common/text.ts';
-import { answerByStatus, compact, EXIT, inKeyspace, invalid, note, parseExact, parseJson, print, requireFile, type SetStatus, sourceOf, withKeyspace } from '../shared/index.ts';
+import {
+  answerByStatus,
+  compact,
+  EXIT,
+  inKeyspace,
+  invalid,
+  note,
+  parseExact,
+  parseJson,
+  print,
+  requireFile,
+  type SetStatus,
+  sourceOf,
+  withKeyspace,
+} from '../shared/index.ts';
 import { DISKS, heldText, type WriteFlags, withWrite, writeOptions } from './writes.ts';
 
 const HELP = `

@@ -4,9 +4,9 @@
  * INVARIANT: bytes read from stdin are stored as they are, and `get` prints bytes as they are stored, with nothing added.
  */
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import type { CodecName } from '../../client/codec.ts';
+import type { CodecName } from '../../client/calls/index.ts';
+import { getStored } from '../../client/features/index.ts';
 import type { ReadLevel } from '../../client/index.ts';
-import { getStored } from '../../client/stored.ts';
 import { TTL_MS_MAX, VALUE_BYTES_CEILING } from '../../common/limits.ts';
 import { markedEncoding } from '../../common/saved-text.ts';
 import { isInt64, toJson } from '../../common/text.ts';

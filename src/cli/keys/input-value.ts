@@ -3,7 +3,7 @@
  * shown-value.ts.
  */
 import { InvalidArgumentError } from 'commander';
-import { CODEC_TAGS, type CodecName, encodeValue, isCodecName } from '../client/calls/index.ts';
+import { CODEC_TAGS, type CodecName, encodeValue, isCodecName } from '../../client/calls/index.ts';
 import { markedEncoding, savedText } from '../../common/saved-text.ts';
 import { textOf } from '../../common/text.ts';
 import { invalid, isJson, parseExact } from '../shared/index.ts';

@@ -3,10 +3,19 @@
  * INVARIANT: a line is whole, and written before the next change is asked for: a reader that is slow slows the watch down, and nothing else.
  */
 import { type Command, Option } from 'commander';
+import { type Stored, scanStored, watchStored } from '../../client/features/index.ts';
 import type { RangeOptions, ScannedEntry, ScannedKey, Watch } from '../../client/index.ts';
-import { type Stored, scanStored, watchStored } from '../client/features/index.ts';
 import { keyJson } from '../../common/text.ts';
-import { count, given, inKeyspace, type KeyspaceFlags, note, print, printResult, withKeyspace } from '../shared/index.ts';
+import {
+  count,
+  given,
+  inKeyspace,
+  type KeyspaceFlags,
+  note,
+  print,
+  printResult,
+  withKeyspace,
+} from '../shared/index.ts';
 import { shownValue } from './shown-value.ts';
 
 interface RangeFlags extends KeyspaceFlags, RangeOptions {

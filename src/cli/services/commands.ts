@@ -4,12 +4,18 @@
  * process.ts.
  */
 import { type Command, InvalidArgumentError, Option } from 'commander';
+import { ACKS } from '../../client/calls/index.ts';
 import type { Ack } from '../../client/index.ts';
-import { ACKS } from '../client/calls/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { PARTITIONS_MAX, PROTOCOL_MAX, PROTOCOL_MIN, REPLICATION_FACTOR_MAX, VALUE_BYTES_CEILING } from '../../common/limits.ts';
+import {
+  PARTITIONS_MAX,
+  PROTOCOL_MAX,
+  PROTOCOL_MIN,
+  REPLICATION_FACTOR_MAX,
+  VALUE_BYTES_CEILING,
+} from '../../common/limits.ts';
 import { LOG_LEVELS, type Log } from '../../common/log.ts';
-import type { NodeOptions } from '../../node/options.ts';
+import type { NodeOptions } from '../../node/shell/index.ts';
 import type { RouterOptions } from '../../router/index.ts';
 import { formatAddress, parseClusterUrl } from '../../wire/dial/index.ts';
 import { count, newClusterAckOption, type SetStatus, withJson } from '../shared/index.ts';

@@ -3,8 +3,8 @@ import { existsSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import type { Command } from 'commander';
 import { NodeDisk } from '../../common/disk/node-disk.ts';
-import { type DumpLine, dumpWal } from '../../node/wal/dump.ts';
-import { count, withJson, answerByStatus, EXIT, print, invalid, type SetStatus } from '../shared/index.ts';
+import { type DumpLine, dumpWal } from '../../node/wal/index.ts';
+import { answerByStatus, count, EXIT, invalid, print, type SetStatus, withJson } from '../shared/index.ts';
 
 interface WaldumpFlags {
   readonly partition?: number;

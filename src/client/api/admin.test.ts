@@ -1,10 +1,16 @@
 import { describe, expect, it } from 'vitest';
 import { clientFor, endOf, errorOf } from '../../../test/support/client-fixtures.ts';
-import { nodeRecord, partitionRecord, refusal, ScriptedNetwork, ScriptedServer, topologyOf } from '../../../test/support/client-network.ts';
+import {
+  nodeRecord,
+  partitionRecord,
+  refusal,
+  ScriptedNetwork,
+  ScriptedServer,
+  topologyOf,
+} from '../../../test/support/client-network.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { partitionOf } from '../../common/hash.ts';
-import type { HotReply, StatusReply } from '../../wire/protocol/admin-messages.ts';
-import type { Receipt, Reply, Request } from '../../wire/protocol/messages.ts';
+import type { HotReply, Receipt, Reply, Request, StatusReply } from '../../wire/protocol/messages.ts';
 import { type AdminTransport, ClientAdmin, type SaltOptions } from './admin.ts';
 
 const NOTHING: HotReply = {

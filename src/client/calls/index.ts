@@ -21,7 +21,7 @@ export {
 } from './codec.ts';
 export { type Fence, lockKeys } from './fence.ts';
 export { invalid, isIntegerIn } from './invalid.ts';
-export * from './operation-spec.ts';
+export { type Answered, type OperationSpec, type ResultOf, unexpected } from './operation-spec.ts';
 export {
   ACKS,
   type Ack,

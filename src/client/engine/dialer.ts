@@ -4,7 +4,7 @@ import type { RingkeepError } from '../../common/errors.ts';
 import {
   type Connector,
   makeHello,
-  type SessionHandlers,
+  type RequestStreamHandlers,
   type Subscription,
   type WatchHandlers,
 } from '../../wire/protocol/index.ts';
@@ -12,7 +12,7 @@ import type { ClusterFacts } from './cluster-view.ts';
 import { Lane, type LaneOwner, type LaneSink } from './lane.ts';
 
 /** The part of the wire that a client needs. */
-export type Transport = Pick<Connector, 'openSession' | 'watchTopology'>;
+export type Transport = Pick<Connector, 'openStream' | 'watchTopology'>;
 
 /** What streams are opened with. */
 export interface DialOptions {
@@ -40,8 +40,8 @@ export class Dialer {
   openLane(address: string, expectedNode: string, owner: LaneOwner): Lane {
     const { transport, clientId, connectTimeoutMs } = this.#options;
     const hello = makeHello({ role: 'client', clusterId: this.#cluster.clusterId, clientId, expectedNode });
-    const open = (handlers: SessionHandlers) =>
-      transport.openSession(address, hello, handlers, { connectTimeoutMs });
+    const open = (handlers: RequestStreamHandlers) =>
+      transport.openStream(address, hello, handlers, { connectTimeoutMs });
     const ended = (lane: Lane, error: RingkeepError): void => {
       this.#lanes.delete(lane);
       owner.ended(lane, error);

@@ -15,8 +15,8 @@ import {
   LINEARIZABLE_GET,
   type Reply,
   type Request,
-  type Session,
-  type SessionHandlers,
+  type RequestStream,
+  type RequestStreamHandlers,
   sinceProtocol,
   type Welcome,
 } from '../../wire/protocol/index.ts';
@@ -51,7 +51,7 @@ export class Lane {
   readonly address: string;
   readonly #owner: LaneOwner;
   readonly #sink: LaneSink;
-  readonly #stream: Session;
+  readonly #stream: RequestStream;
   #state: LaneState = 'connecting';
   #credit = 0;
   /** The version that both sides speak; 0 before the welcome. */
@@ -67,7 +67,7 @@ export class Lane {
   /** `open` opens the stream, which tells the handlers what becomes of it. */
   constructor(
     address: string,
-    open: (handlers: SessionHandlers) => Session,
+    open: (handlers: RequestStreamHandlers) => RequestStream,
     owner: LaneOwner,
     sink: LaneSink,
   ) {

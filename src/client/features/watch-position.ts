@@ -6,11 +6,11 @@
 import { isUint8Array } from 'node:util/types';
 import { pack } from 'msgpackr';
 import { asBuffer } from '../../common/bytes.ts';
-import { xxh64 } from '../../common/xxh64.ts';
+import { xxh64 } from '../../common/hash.ts';
 import { isCount } from '../../common/json-shape.ts';
 import { PARTITIONS_MAX } from '../../common/limits.ts';
-import type { Range } from './range.ts';
 import { invalid, tokenParts } from '../calls/index.ts';
+import type { Range } from './range.ts';
 
 /** Of one partition. */
 export interface Position {

@@ -4,12 +4,15 @@
  */
 import { parseReplicaId } from '../../common/replica-id.ts';
 import type { PartitionRecord, Topology } from '../../common/topology.ts';
-import type { NodeCoreOptions } from '../core/api.ts';
-import { UnknownEntryError } from '../core/entry.ts';
-import { generationOf, storeRange } from '../core/layout.ts';
-import { GENERATIONS_PER_BOOT } from '../core/node-core.ts';
-import { blankMeta } from '../core/replica-set.ts';
-import { sessionLimits } from '../core/sessions.ts';
+import {
+  blankMeta,
+  dedupLimits,
+  GENERATIONS_PER_BOOT,
+  generationOf,
+  type NodeCoreOptions,
+  storeRange,
+  UnknownEntryError,
+} from '../core/index.ts';
 import { type NodeStore, overlap, type RowRange } from '../store/index.ts';
 import type { OpenedWal, RecoveredReplica, ReplicaMeta, WalAppend } from '../wal/index.ts';
 import { hasWholeLog, rebuild, salvage, storedIndex } from './salvage.ts';
@@ -86,7 +89,7 @@ async function salvaged(
 ): Promise<Verdict> {
   const { partition } = replica;
   const remains = {
-    ...{ ...replica, store, lost, limits: sessionLimits(options) },
+    ...{ ...replica, store, lost, limits: dedupLimits(options) },
     endIndex: opened.ends.get(partition) ?? null,
     entries: (from: number) => opened.entries(partition, from),
   };

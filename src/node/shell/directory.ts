@@ -18,7 +18,7 @@ import {
 import type { Log } from '../../common/log.ts';
 import { orDamage, removeStore, StoreDamage } from '../../common/tables/index.ts';
 import type { Topology } from '../../common/topology.ts';
-import type { NodeCoreOptions } from '../core/api.ts';
+import type { NodeCoreOptions } from '../core/index.ts';
 import { FATES, type Findings, isHit, judge, type Verdict } from '../damage/index.ts';
 import { type Format, mendFormat, openFormat, readTopology, TOPOLOGY_NAME } from '../meta/index.ts';
 import { type Mended, type NodeStore, openLevelStore } from '../store/index.ts';

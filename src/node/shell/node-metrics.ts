@@ -1,9 +1,7 @@
 /** Prometheus metrics of a node. Labels come from fixed sets: operations, result codes, event names of our own. */
-
 import { SLOW_BATCH_MS } from '../../common/limits.ts';
 import { Counter, createRegistry, expose, Gauge, type Registry } from '../../common/metrics.ts';
-import type { CoreFigures } from '../core/core-figures.ts';
-import type { CoreEvent } from '../core/effects.ts';
+import type { CoreEvent, CoreFigures } from '../core/index.ts';
 import type { StorageFigures } from '../store/index.ts';
 
 /** Figures read when somebody asks. */

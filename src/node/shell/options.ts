@@ -1,9 +1,10 @@
 /** What a node may be told at its start, and what of it its core is told: defaults are filled in here. Ids and times are the shell's. */
+
 import { randomBytes } from 'node:crypto';
 import * as limits from '../../common/limits.ts';
 import type { Log, LogLevel } from '../../common/log.ts';
 import { createRandom } from '../../common/random.ts';
-import type { NodeCoreOptions } from '../core/api.ts';
+import type { NodeCoreOptions } from '../core/index.ts';
 import type { Format } from '../meta/index.ts';
 import type { NodeSurroundings } from './surroundings.ts';
 

@@ -1,12 +1,12 @@
 /** The streams on which clients and routers send requests to a node. They get numbers; the core knows nothing else of them. */
 import { NO_BYTES } from '../../common/bytes.ts';
-import type { KeyValueHandler, Reply, SessionConnection } from '../../wire/protocol/index.ts';
+import type { KeyValueHandler, Reply, ReplyStream } from '../../wire/protocol/index.ts';
 import type { CoreRunner } from './core-runner.ts';
 
 export class RequestStreams {
   /** How many replies were given, by result or error code. */
   readonly replies = new Map<string, number>();
-  readonly #connections = new Map<number, SessionConnection>();
+  readonly #connections = new Map<number, ReplyStream>();
   #nextConnection = 1;
   readonly #runner: CoreRunner;
 
@@ -15,7 +15,7 @@ export class RequestStreams {
   }
 
   readonly service: KeyValueHandler = {
-    onSession: (peer, connection) => {
+    onStream: (peer, connection) => {
       const number = this.#nextConnection++;
       const clientId = peer.hello.role === 'router' ? NO_BYTES : peer.hello.clientId;
       this.#connections.set(number, connection);

@@ -13,7 +13,7 @@ import {
   type Connector,
   type Hello,
   type Reply,
-  type Session,
+  type RequestStream,
   sinceProtocol,
   type Welcome,
 } from '../../wire/protocol/index.ts';
@@ -34,7 +34,7 @@ export interface LaneEvents {
 interface LaneOptions {
   readonly node: string;
   readonly address: string;
-  readonly connector: Pick<Connector, 'openSession'>;
+  readonly connector: Pick<Connector, 'openStream'>;
   readonly hello: Hello;
   readonly events: LaneEvents;
   readonly log: Log;
@@ -46,9 +46,9 @@ export class Lane {
   readonly node: string;
   readonly address: string;
   readonly #options: LaneOptions;
-  readonly #connection: Reconnecting<Session>;
+  readonly #connection: Reconnecting<RequestStream>;
   /** The welcomed stream. */
-  #stream: Session | null = null;
+  #stream: RequestStream | null = null;
   #credit = 0;
   #protocol = 0;
   #goneAway = false;
@@ -166,7 +166,7 @@ export class Lane {
   }
 
   /** Returns whether the request has left the queue. */
-  #send(stream: Session, forward: Forward, now: number): boolean {
+  #send(stream: RequestStream, forward: Forward, now: number): boolean {
     const { request } = forward;
     if (forward.deadline - now < 1) {
       const text = `the time ran out before node ${this.node} took the request`;
@@ -202,9 +202,9 @@ export class Lane {
     return true;
   }
 
-  #open(signals: ConnectionSignals): Session {
+  #open(signals: ConnectionSignals): RequestStream {
     const { connector, hello, log } = this.#options;
-    const stream: Session = connector.openSession(this.address, hello, {
+    const stream: RequestStream = connector.openStream(this.address, hello, {
       onWelcome: (welcome) => {
         signals.up();
         this.#welcomed(stream, welcome);
@@ -223,7 +223,7 @@ export class Lane {
     return stream;
   }
 
-  #welcomed(stream: Session, welcome: Welcome): void {
+  #welcomed(stream: RequestStream, welcome: Welcome): void {
     this.#stream = stream;
     this.#protocol = welcome.protocol;
     this.#credit = welcome.maxInFlight;

@@ -26,7 +26,7 @@ export const PROXY_LIMITS: ProxyLimits = {
 
 /** What a proxy is made with. */
 export interface ProxyOptions {
-  readonly connector: Pick<Connector, 'openSession'>;
+  readonly connector: Pick<Connector, 'openStream'>;
   /** HOST:PORT under which this process reaches a node. */
   readonly addressOf: (node: NodeRecord) => string;
   /** Why partitions have no leader, by partition; asked only when requests have to be refused for it. */

@@ -14,9 +14,9 @@ import {
   type KeyValueHandler,
   type Peer,
   type Reply,
+  type ReplyStream,
   type Request,
-  type SessionConnection,
-  type SessionSink,
+  type RequestSink,
 } from '../../wire/protocol/index.ts';
 import { Dispatcher } from './dispatcher.ts';
 import {
@@ -43,12 +43,12 @@ const REQUEST_BYTES = 256;
 class ClientStream implements ForwardOwner {
   /** Exactly the requests that still need their reply with `end`, by the client's ids. */
   readonly open = new Map<number, Forward>();
-  readonly #connection: SessionConnection;
+  readonly #connection: ReplyStream;
   readonly #wantFlush: () => void;
   /** Of the present event: they leave together. */
   #replies: Reply[] = [];
 
-  constructor(connection: SessionConnection, wantFlush: () => void) {
+  constructor(connection: ReplyStream, wantFlush: () => void) {
     this.#connection = connection;
     this.#wantFlush = wantFlush;
   }
@@ -143,7 +143,7 @@ export class RequestProxy implements KeyValueHandler {
   }
 
   /** @throws RingkeepError NOT_READY before the cluster is formed: without partitions there is nothing to route by */
-  onSession(peer: Peer, connection: SessionConnection): SessionSink {
+  onStream(peer: Peer, connection: ReplyStream): RequestSink {
     if (this.#dispatcher.partitions === 0) {
       const text = `the cluster is not formed yet; waiting for ${this.#options.waitingFor()}`;
       throw new RingkeepError('NOT_READY', text, 'not_applied', { retryAfterMs: NOT_READY_RETRY_MS });

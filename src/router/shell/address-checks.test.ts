@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { RingkeepError } from '../../common/errors.ts';
 import type { Log, LogFields } from '../../common/log.ts';
-import type { Peer, Session, SessionHandlers } from '../../wire/protocol/contract.ts';
+import type { Peer, RequestStream, RequestStreamHandlers } from '../../wire/protocol/contract.ts';
 import { makeHello } from '../../wire/protocol/handshake.ts';
 import type { AddressCheck, Hello, Welcome } from '../../wire/protocol/messages.ts';
 import { AddressChecks } from './address-checks.ts';
@@ -9,7 +9,7 @@ import { AddressChecks } from './address-checks.ts';
 interface Attempt {
   readonly address: string;
   readonly hello: Hello;
-  readonly handlers: SessionHandlers;
+  readonly handlers: RequestStreamHandlers;
 }
 
 let attempts: Attempt[];
@@ -25,7 +25,7 @@ const log: Log = {
   with: () => log,
 };
 
-function openSession(address: string, hello: Hello, handlers: SessionHandlers): Session {
+function openStream(address: string, hello: Hello, handlers: RequestStreamHandlers): RequestStream {
   attempts.push({ address, hello, handlers });
   const over = new RingkeepError('CLOSED', 'closed by the caller');
   const close = (): void => handlers.onEnd(over);
@@ -38,7 +38,7 @@ beforeEach(() => {
   lines = [];
   told = [];
   checks = new AddressChecks({
-    connector: { openSession },
+    connector: { openStream },
     addressOf: ({ id, address }) => (id === 'behind-proxy' ? 'proxy:1' : address),
     log,
     protocolMax: 1,

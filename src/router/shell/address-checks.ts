@@ -14,7 +14,7 @@ import {
   type Connector,
   makeHello,
   type Peer,
-  type Session,
+  type RequestStream,
 } from '../../wire/protocol/index.ts';
 
 /** A node that cannot be reached where it says. */
@@ -26,7 +26,7 @@ export interface AddressTrouble {
 }
 
 interface AddressCheckOptions {
-  readonly connector: Pick<Connector, 'openSession'>;
+  readonly connector: Pick<Connector, 'openStream'>;
   /** Where this process connects to for a node's advertised address. */
   readonly addressOf: (node: { readonly id: string; readonly address: string }) => string;
   readonly log: Log;
@@ -47,7 +47,7 @@ class Check {
   readonly #peer: Peer;
   readonly #advertised: string;
   readonly #tell: (check: AddressCheck) => void;
-  #stream: Session | undefined;
+  #stream: RequestStream | undefined;
   #cancel = (): void => {};
   #failures = 0;
   #stopped = false;
@@ -79,7 +79,7 @@ class Check {
     const { protocolMax = PROTOCOL_MAX } = this.#options;
     const hello = makeHello({ role: 'router', clusterId, expectedNode: nodeId, protocolMax });
     let verdict: string | null = null;
-    const stream = this.#options.connector.openSession(this.address, hello, {
+    const stream = this.#options.connector.openStream(this.address, hello, {
       onWelcome: (welcome) => {
         verdict = welcome.boot === boot ? '' : `another process answers there as ${nodeId}`;
         stream.close();

@@ -18,10 +18,18 @@ import { isCorruption, type LevelDatabase, openLevel, toDiskError } from '../../
 import { openDirectory } from '../../common/disk/node-disk.ts';
 import { assert, type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import { hashBytes } from '../../common/native-hash.ts';
-import { checkDatabase } from '../../common/tables/table-check.ts';
-import { StoreDamage } from '../../common/tables/files.ts';
+import { checkDatabase, StoreDamage } from '../../common/tables/index.ts';
 import type { StoreChange, StoreEntry, StoreKey } from '../controller/index.ts';
-import { type CasAnswer, checkChanges, isEntry, type StoreCommit, type StoreState, type TopologyCallback, type TopologyStore, TopologyTable } from './topology-store.ts';
+import {
+  type CasAnswer,
+  checkChanges,
+  isEntry,
+  type StoreCommit,
+  type StoreState,
+  type TopologyCallback,
+  type TopologyStore,
+  TopologyTable,
+} from './topology-store.ts';
 
 const FORMAT = 1;
 const ROW_HEAD_BYTES = 16;

@@ -7,7 +7,7 @@
  */
 import { type Client, type ClientReadableStream, status as Status, type StatusObject } from '@grpc/grpc-js';
 import { assert, RingkeepError } from '../../common/errors.ts';
-import { CONNECT_TIMEOUT_MS, PUSH_SEND_BYTES_MAX, SESSION_SEND_BYTES_MAX } from '../../common/limits.ts';
+import { CONNECT_TIMEOUT_MS, PUSH_SEND_BYTES_MAX, STREAM_SEND_BYTES_MAX } from '../../common/limits.ts';
 import { type Method, methods } from '../codecs/index.ts';
 import {
   ADMIN_CALLS,
@@ -233,13 +233,13 @@ function adminCaller(): AdminCaller {
 export const grpcConnector: Connector = {
   ...adminCaller(),
 
-  openSession(address, hello, handlers, options) {
+  openStream(address, hello, handlers, options) {
     const connection = new Connection<RequestItem>(address, hello, handlers, options);
     const upload = {
       first: { ...composeRequests([]), hello },
       compose: composeRequests,
       sizeOf: sizeOfRequestItem,
-      bytesMax: options?.sendBytesMax ?? SESSION_SEND_BYTES_MAX,
+      bytesMax: options?.sendBytesMax ?? STREAM_SEND_BYTES_MAX,
     };
     connection.exchange(methods.session, upload, ({ replies, goaway }) => {
       if (replies.length > 0) handlers.onReplies(replies);

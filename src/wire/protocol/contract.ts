@@ -3,7 +3,7 @@
  * (`Connector`) and services that it answers (`Services`). Two implementations: gRPC in dial/ and server/, and an in-memory
  * twin for tests.
  * INVARIANT: no handler is called from inside a call of yours; every handler call is its own event.
- * INVARIANT: after `onWelcome`/`onSession`/... exactly one `onEnd` follows, whoever ended it, and nothing after it.
+ * INVARIANT: after `onWelcome`/`onStream`/... exactly one `onEnd` follows, whoever ended it, and nothing after it.
  * Array arguments belong to the callee; decoded bytes are views of the received message (copy what is kept).
  */
 import type { RingkeepError } from '../../common/errors.ts';
@@ -38,11 +38,11 @@ export interface EndHandler {
 export interface OpenOptions {
   /** Time until the other side must have welcomed us; default CONNECT_TIMEOUT_MS. */
   readonly connectTimeoutMs?: number;
-  /** Unsent bytes before `send` refuses; default SESSION_SEND_BYTES_MAX. */
+  /** Unsent bytes before `send` refuses; default STREAM_SEND_BYTES_MAX. */
   readonly sendBytesMax?: number;
 }
 
-export interface SessionHandlers extends EndHandler {
+export interface RequestStreamHandlers extends EndHandler {
   onWelcome(welcome: Welcome): void;
   /** Replies of one message, in the order sent. */
   onReplies(replies: Reply[]): void;
@@ -51,7 +51,7 @@ export interface SessionHandlers extends EndHandler {
 }
 
 /** A client's stream of requests. What is sent before the welcome is held, in order, within `sendBytesMax`. */
-export interface Session {
+export interface RequestStream {
   /** Welcomed and not ended. */
   readonly ready: boolean;
   /** Bytes that the transport has not taken yet. */
@@ -117,7 +117,12 @@ export interface Subscription {
 /** Opens connections. Each is one channel of its own; reconnecting is the caller's (see reconnecting.ts). */
 export interface Connector extends AdminCaller {
   /** Opens KeyValue.Session on a node or router. Never throws for network reasons: `onEnd` tells. */
-  openSession(address: string, hello: Hello, handlers: SessionHandlers, options?: OpenOptions): Session;
+  openStream(
+    address: string,
+    hello: Hello,
+    handlers: RequestStreamHandlers,
+    options?: OpenOptions,
+  ): RequestStream;
   /** Opens TopologyService.Watch on a node or router. */
   watchTopology(address: string, hello: Hello, handlers: WatchHandlers, options?: OpenOptions): Subscription;
   /** Opens Control.Attach on a router, from a node. */
@@ -173,7 +178,7 @@ export interface StreamEnd {
   close(): void;
 }
 
-export interface SessionConnection extends StreamEnd {
+export interface ReplyStream extends StreamEnd {
   /**
    * Queues replies. Every request must get one with `end`, cancelled ones too. Replies after the end of the stream,
    * or to ids that are not open, are dropped. When the client does not read, values and rows are replaced by
@@ -184,7 +189,7 @@ export interface SessionConnection extends StreamEnd {
   goaway(): void;
 }
 
-export interface SessionSink {
+export interface RequestSink {
   /** New requests with ids that are not open. Fields are decoded, not validated: `operation` may be absent. */
   onRequests(requests: Request[]): void;
   onCancels(ids: number[]): void;
@@ -194,7 +199,7 @@ export interface SessionSink {
 
 export interface KeyValueHandler {
   /** @throws RingkeepError to refuse the stream */
-  onSession(peer: Peer, connection: SessionConnection): SessionSink;
+  onStream(peer: Peer, connection: ReplyStream): RequestSink;
 }
 
 export interface TopologyPush extends StreamEnd {

@@ -125,7 +125,7 @@ describe('Session', () => {
 
   it("hands the handler's refusal and its later failure to the client", async () => {
     const refusing = await serve({
-      onSession: () => {
+      onStream: () => {
         throw new RingkeepError('NOT_READY', 'no cluster yet', 'not_applied', { retryAfterMs: 250 });
       },
     });

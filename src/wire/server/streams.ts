@@ -35,10 +35,10 @@ import {
   type PeerMessage,
   type ReplicationHandler,
   type Reply,
+  type ReplyStream,
   type Request,
+  type RequestSink,
   type ServerMessage,
-  type SessionConnection,
-  type SessionSink,
   type StreamEnd,
   sizeOfControllerPart,
   sizeOfPeerMessage,
@@ -191,10 +191,10 @@ function composeReplies(items: ReplyItem[]): ServerMessage {
 }
 
 /** Serves KeyValue.Session: hands requests to the handler as they are admitted, and its replies to the client. */
-export class ServedRequests implements SessionConnection {
+export class ServedRequests implements ReplyStream {
   readonly #gate: ReadGate;
   readonly #requests: OpenRequests;
-  readonly #stream: ServerStream<ReplyItem, ServerMessage, SessionSink>;
+  readonly #stream: ServerStream<ReplyItem, ServerMessage, RequestSink>;
   /** Requests that may be handed on before the event loop has turned, and whether that is awaited. */
   #turnLeft = TURN_REQUESTS_MAX;
   #resuming = false;
@@ -212,7 +212,7 @@ export class ServedRequests implements SessionConnection {
     assert(gate !== undefined, 'the stream was opened without the read-gate interceptor');
     this.#gate = gate;
     this.#requests = new OpenRequests(host.limits, host.load, call.getPeer(), () => this.bufferedBytes);
-    this.#stream = new ServerStream<ReplyItem, ServerMessage, SessionSink>(call, host, {
+    this.#stream = new ServerStream<ReplyItem, ServerMessage, RequestSink>(call, host, {
       sizeOf: (item) => ('goaway' in item ? 4 : sizeOfReply(item)),
       compose: composeReplies,
       bytesMax: Number.POSITIVE_INFINITY,
@@ -308,7 +308,7 @@ export class ServedRequests implements SessionConnection {
       stream.accept(message.hello, (peer, welcome) => {
         stream.writeWelcome(welcome);
         if (peer.hello.role === 'router') this.#requests.widenForRouter(peer.remote);
-        return handler.onSession(peer, this);
+        return handler.onStream(peer, this);
       });
       if (stream.sink === undefined) return;
     } else if (message.hello !== null)
@@ -317,7 +317,7 @@ export class ServedRequests implements SessionConnection {
     this.#regulate();
   }
 
-  #dispatch(message: ClientMessage, sink: SessionSink): void {
+  #dispatch(message: ClientMessage, sink: RequestSink): void {
     const accepted: Request[] = [];
     const now = performance.now();
     for (const request of message.requests) {
@@ -343,7 +343,7 @@ export class ServedRequests implements SessionConnection {
     if (credits.length > 0) sink.onCredits(credits);
   }
 
-  #takeCancels(ids: readonly number[], sink: SessionSink): void {
+  #takeCancels(ids: readonly number[], sink: RequestSink): void {
     if (ids.length === 0 || this.#stream.ended) return;
     const started: number[] = [];
     const now = performance.now();

@@ -27,8 +27,8 @@ import {
   type Receipt,
   type Reply,
   type Request,
+  type RequestSink,
   refuseOlder,
-  type SessionSink,
   toFailure,
   type UnaryRequest,
   type Value,
@@ -132,7 +132,7 @@ export function completeRequest(
 /** Sends one request through a stream of its own and hands over the reply with the end mark. */
 class OneRequest {
   readonly #done: (reply: Reply | Failure) => void;
-  #sink: SessionSink | undefined;
+  #sink: RequestSink | undefined;
   #over = false;
 
   constructor(
@@ -142,7 +142,7 @@ class OneRequest {
     done: (reply: Reply | Failure) => void,
   ) {
     this.#done = done;
-    const sink = handler.onSession(peer, {
+    const sink = handler.onStream(peer, {
       bufferedBytes: 0,
       reply: (replies) => {
         const last = replies.find((reply) => reply.end);

@@ -1,0 +1,322 @@
+/**
+ * Whether a node lets a client's request in: it has to be well formed, and within the bounds of what the node holds open.
+ * Nothing is applied before every check has passed, so a refusal here is always `not_applied`.
+ */
+
+import { asBuffer, NO_BYTES, toLatin1 } from '../../common/bytes.ts';
+import { assert, RingkeepError } from '../../common/errors.ts';
+import { hashTag, partitionOf } from '../../common/hash.ts';
+import {
+  BATCH_BYTES_MAX,
+  BATCH_DEPENDING_MAX,
+  BATCH_OPERATIONS_MAX,
+  CLIENT_ID_BYTES,
+  CODEC_TAG_MAX,
+  IDEMPOTENCY_KEY_BYTES_MAX,
+  KEY_BYTES_MAX,
+  KEY_BYTES_MIN,
+  KEYSPACE_BYTES_MAX,
+  REQUEST_TIMEOUT_MS,
+  REQUEST_TIMEOUT_MS_MAX,
+  SALT_COPIES_MAX,
+  TTL_MS_MAX,
+} from '../../common/limits.ts';
+import { CODEC_COUNTER, isInt64, parseCounter } from '../../common/text.ts';
+import {
+  type AckName,
+  type BatchItem,
+  batchBytes,
+  dependsOnValue,
+  heldBytes,
+  type Request,
+  type SessionMark,
+} from '../../wire/protocol/index.ts';
+import type { RequestHandle } from './host/index.ts';
+import { pageBytes } from './reads/index.ts';
+import type { KeyOperation } from './replication/index.ts';
+
+const ACK_NAMES: ReadonlySet<AckName> = new Set(['ACK_LEADER', 'ACK_QUORUM', 'ACK_ALL', 'ACK_DEFAULT']);
+
+function invalid(message: string): RingkeepError {
+  return new RingkeepError('INVALID_ARGUMENT', message);
+}
+
+/** Checks everything that can be checked without state; null when the request is well formed. */
+export function checkRequest(request: Request, valueBytesMax: number): RingkeepError | null {
+  const { key, keyspace, operation } = request;
+  if (operation === undefined) return invalid('a request without an operation');
+  if (!isCount(request.id)) return invalid('id out of range');
+  if (operation === 'scan' || operation === 'watch') return checkRange(request);
+  const problem = checkKey(key) ?? checkKeyspace(keyspace);
+  if (problem !== null) return problem;
+  if (operation === 'get') return checkGet(request);
+  if (request.saltIn && !isOfSub(request))
+    return invalid(
+      'only a get can be asked of a copy, and only an increment without a result of a sub-counter',
+    );
+  if (operation === 'salt') return checkSalt(request);
+  return checkWrite(request, valueBytesMax);
+}
+
+const NO_DELTA = 'the delta is not an integer of 64 bits';
+
+function isCount(number: number): boolean {
+  return Number.isSafeInteger(number) && number >= 0;
+}
+
+function checkGet({ get, saltIn }: Request): RingkeepError | null {
+  if (!get) return invalid('a get without its operation');
+  if (saltIn && get.level !== 'READ_LINEARIZABLE') return invalid('copies are read at READ_LINEARIZABLE');
+  const isMark = ({ index, epoch }: SessionMark): boolean => isCount(index) && isCount(epoch);
+  if (isCount(get.sessionIndex) && isCount(get.maxStalenessMs) && get.early.every(isMark)) return null;
+  return invalid('bad numbers in a get');
+}
+
+function checkSalt({ salt }: Request): RingkeepError | null {
+  if (!salt || salt.copies > SALT_COPIES_MAX)
+    return invalid(`a key has at most ${SALT_COPIES_MAX} copies, or sub-counters`);
+  return isDelta(salt.delta ?? 0) ? null : invalid(NO_DELTA);
+}
+
+/** Whether it is an increment that a sub-counter can take. */
+function isOfSub({ operation, increment, saltSet = 0, idempotencyKey }: Request): boolean {
+  const isPlain = operation === 'increment' && increment?.unread === true && increment.ttlMs === 0;
+  return isPlain && Number.isSafeInteger(saltSet) && saltSet > 0 && (idempotencyKey?.byteLength ?? 0) === 0;
+}
+
+function checkRange({ scan, watch, keyspace }: Request): RingkeepError | null {
+  const asked = scan ?? watch;
+  if (!asked) return invalid('a scan or a watch without its operation');
+  const problem = checkKeyspace(keyspace);
+  if (problem !== null) return problem;
+  const { from = NO_BYTES, to = NO_BYTES } = asked;
+  const isLong = Math.max(from.byteLength, to.byteLength) > KEY_BYTES_MAX + 1;
+  if (isLong || (scan?.cursor.byteLength ?? 0) > KEY_BYTES_MAX + KEYSPACE_BYTES_MAX + 2)
+    return invalid('a bound of a range is longer than any key');
+  if (asked.allKeyspaces && from.byteLength + to.byteLength > 0)
+    return invalid('a range of keys is one of a single keyspace');
+  return watch && !isCount(watch.after) ? invalid('indexes start at 1') : null;
+}
+
+/** Whether a request has a place in a deduplication session: neither reads have, nor what can be repeated. */
+function isDeduplicated({ operation }: Request): boolean {
+  return operation !== 'get' && operation !== 'scan' && operation !== 'watch' && operation !== 'salt';
+}
+
+/** Checks who asks; null when that is well formed. */
+export function checkClient(request: Request, client: Uint8Array): RingkeepError | null {
+  if (!isDeduplicated(request) || client.byteLength === CLIENT_ID_BYTES) return null;
+  return invalid(`a write needs a client id of ${CLIENT_ID_BYTES} bytes`);
+}
+
+function checkWrite(request: Request, valueBytesMax: number): RingkeepError | null {
+  const { sequence, lowWater, sessionTime } = request;
+  if (!ACK_NAMES.has(request.ack)) return invalid('unknown acknowledgement level');
+  if (!Number.isSafeInteger(sequence) || sequence < 1) return invalid('sequences start at 1');
+  if (!isCount(lowWater) || lowWater > sequence) return invalid('the low water is above the sequence');
+  if (!isCount(sessionTime)) return invalid('bad session time');
+  if ((request.idempotencyKey?.byteLength ?? 0) > IDEMPOTENCY_KEY_BYTES_MAX) {
+    const text = `an idempotency key has at most ${IDEMPOTENCY_KEY_BYTES_MAX} bytes`;
+    return invalid(text);
+  }
+  return request.operation === 'batch'
+    ? checkBatch(request, valueBytesMax)
+    : checkKeyCommand(request, valueBytesMax);
+}
+
+/** Checks one write of a key, by itself or in a batch. */
+function checkKeyCommand(
+  { operation, condition, put, increment, touch }: KeyOperation,
+  valueBytesMax: number,
+): RingkeepError | null {
+  const problem = checkCondition(operation, condition);
+  if (problem !== null) return problem;
+  if (operation === 'put') {
+    if (!put) return invalid('a put without its operation');
+    if (put.value.byteLength > valueBytesMax) {
+      return new RingkeepError(
+        'VALUE_TOO_LARGE',
+        `a value has at most ${valueBytesMax} bytes, not ${put.value.byteLength}`,
+      );
+    }
+    // 0: a client in another language that says nothing; read as bytes.
+    if (put.codec > CODEC_TAG_MAX) return invalid(`codec tags are 0 to ${CODEC_TAG_MAX}`);
+    if (put.codec === CODEC_COUNTER && parseCounter(put.value) === null)
+      return invalid('a counter is put as the digits of a 64-bit integer');
+  }
+  if (operation === 'increment' && !(increment && isDelta(increment.delta))) return invalid(NO_DELTA);
+  if (operation === 'touch' && !touch) return invalid('a touch without its operation');
+  return checkTtl(put?.ttlMs ?? increment?.ttlMs ?? touch?.ttlMs ?? 0);
+}
+
+function checkBatch({ key, condition, batch }: Request, valueBytesMax: number): RingkeepError | null {
+  const items = batch?.items ?? [];
+  if (condition && condition.kind !== 'CONDITION_NONE') {
+    return invalid('the conditions of a batch are those of its operations');
+  }
+  if (items.length === 0) return invalid('a batch without operations');
+  const bytes = batchBytes(items);
+  if (items.length > BATCH_OPERATIONS_MAX || bytes > BATCH_BYTES_MAX) {
+    const limits = `at most ${BATCH_OPERATIONS_MAX} operations and ${BATCH_BYTES_MAX} bytes`;
+    return new RingkeepError('BATCH_TOO_LARGE', `a batch has ${limits}, not ${items.length} and ${bytes}`);
+  }
+  const depending = items.filter(dependsOnValue).length;
+  if (depending > BATCH_DEPENDING_MAX) {
+    const text = `at most ${BATCH_DEPENDING_MAX} operations of a batch depend on values, not ${depending}`;
+    return new RingkeepError('BATCH_TOO_LARGE', text);
+  }
+  const tag = asBuffer(hashTag(key));
+  const names = new Set<string>();
+  for (const item of items) {
+    if (item.operation === undefined) return invalid('a batch with an empty operation');
+    const problem = checkKey(item.key) ?? checkItem(item, valueBytesMax);
+    if (problem !== null) return problem;
+    if (!tag.equals(hashTag(item.key))) {
+      const text = 'the keys of a batch have one hash tag: write the same {tag} into each of them';
+      return new RingkeepError('CROSS_PARTITION', text);
+    }
+    names.add(toLatin1(item.key));
+  }
+  if (names.size < items.length) return invalid('a batch with a key twice');
+  return null;
+}
+
+function checkItem(item: BatchItem, valueBytesMax: number): RingkeepError | null {
+  if (item.operation !== 'check') return checkKeyCommand(item, valueBytesMax);
+  if (item.condition && item.condition.kind !== 'CONDITION_NONE')
+    return checkCondition('check', item.condition);
+  return invalid('a check without a condition');
+}
+
+function checkKey(key: Uint8Array): RingkeepError | null {
+  if (key.byteLength >= KEY_BYTES_MIN && key.byteLength <= KEY_BYTES_MAX) return null;
+  const text = `a key has ${KEY_BYTES_MIN} to ${KEY_BYTES_MAX} bytes, not ${key.byteLength}`;
+  return new RingkeepError('KEY_TOO_LARGE', text);
+}
+
+function checkKeyspace(keyspace: string): RingkeepError | null {
+  if (Buffer.byteLength(keyspace) <= KEYSPACE_BYTES_MAX) return null;
+  return invalid(`a keyspace name has at most ${KEYSPACE_BYTES_MAX} bytes`);
+}
+
+function isDelta(delta: number | bigint): boolean {
+  return typeof delta === 'bigint' ? isInt64(delta) : Number.isSafeInteger(delta);
+}
+
+function checkTtl(ttlMs: number): RingkeepError | null {
+  if (isCount(ttlMs) && ttlMs <= TTL_MS_MAX) return null;
+  return invalid(`a time to live has at most ${TTL_MS_MAX} ms`);
+}
+
+const CONDITIONAL: ReadonlySet<string> = new Set(['put', 'delete', 'touch', 'check']);
+
+function checkCondition(
+  operation: BatchItem['operation'] | Request['operation'],
+  condition: Request['condition'],
+): RingkeepError | null {
+  if (!condition || condition.kind === 'CONDITION_NONE') return null;
+  if (!CONDITIONAL.has(operation)) {
+    return invalid('only a put, a delete, a touch and a check may have a condition');
+  }
+  const { kind, version } = condition;
+  if (operation === 'touch' && kind === 'CONDITION_ABSENT') {
+    return invalid('what is absent has no time to live');
+  }
+  if (kind === 'CONDITION_ABSENT' || kind === 'CONDITION_EXISTS') return null;
+  if (kind !== 'CONDITION_VERSION') return invalid('unknown condition');
+  if (Number.isSafeInteger(version) && version >= 1) return null;
+  return invalid('versions start at 1');
+}
+
+/** The partition that a request belongs to. */
+export function partitionFor({ scan, watch, key }: Request, partitions: number): number {
+  return (scan ?? watch)?.partition ?? partitionOf(key, partitions);
+}
+
+// ---------------------------------------------------------------- bounds
+
+/** The handle of a request that has come at `now`. */
+export function handleOf(
+  connection: number,
+  request: Request,
+  now: number,
+  valueBytesMax: number,
+): RequestHandle {
+  const asked = request.timeLeftMs > 0 ? request.timeLeftMs : REQUEST_TIMEOUT_MS;
+  const deadline = now + Math.min(asked, REQUEST_TIMEOUT_MS_MAX);
+  return { connection, id: request.id, bytes: requestBytes(request, valueBytesMax), deadline };
+}
+
+/**
+ * What a request may make this node hold: its own bytes, for a scan the page that is being read for it, and for a touch the
+ * value that it keeps.
+ */
+export function requestBytes(request: Request, valueBytesMax: number): number {
+  const { scan, touch } = request;
+  const read = (scan ? pageBytes(scan.bytesMax) : 0) + (touch ? valueBytesMax : 0);
+  return 64 + heldBytes(request) + read;
+}
+
+/**
+ * The client requests that this node holds open, over all connections: their number and bytes are bounded (G9), each is
+ * answered once, and one that was cancelled or whose connection is gone is answered no more.
+ * INVARIANT: a request is its handle, not its id: an id that is used again after a cancel gets no answer of its past.
+ */
+export class OpenRequests {
+  readonly #connections = new Map<number, Map<number, RequestHandle>>();
+  readonly #countMax: number;
+  readonly #bytesMax: number;
+  #count = 0;
+  #bytes = 0;
+
+  constructor(countMax: number, bytesMax: number) {
+    this.#countMax = countMax;
+    this.#bytesMax = bytesMax;
+  }
+
+  get size(): number {
+    return this.#count;
+  }
+
+  /** Opens a request; false when a bound would be passed or the id is in use on that connection. */
+  open(handle: RequestHandle): boolean {
+    const { connection, id, bytes } = handle;
+    if (this.#count >= this.#countMax || this.#bytes + bytes > this.#bytesMax) return false;
+    let requests = this.#connections.get(connection);
+    if (requests === undefined) {
+      requests = new Map();
+      this.#connections.set(connection, requests);
+    }
+    if (requests.has(id)) return false;
+    requests.set(id, handle);
+    this.#count++;
+    this.#bytes += bytes;
+    return true;
+  }
+
+  /** The open request with an id, if there is one. */
+  find(connection: number, id: number): RequestHandle | undefined {
+    return this.#connections.get(connection)?.get(id);
+  }
+
+  /** Closes a request; false when it is not open any more. */
+  close(handle: RequestHandle): boolean {
+    const requests = this.#connections.get(handle.connection);
+    if (requests === undefined || requests.get(handle.id) !== handle) return false;
+    requests.delete(handle.id);
+    if (requests.size === 0) this.#connections.delete(handle.connection);
+    this.#count--;
+    this.#bytes -= handle.bytes;
+    assert(this.#count >= 0 && this.#bytes >= 0, 'open requests are counted once');
+    return true;
+  }
+
+  /** Forgets everything of a connection. */
+  closeConnection(connection: number): void {
+    const requests = this.#connections.get(connection);
+    if (requests === undefined) return;
+    for (const { bytes } of requests.values()) this.#bytes -= bytes;
+    this.#count -= requests.size;
+    this.#connections.delete(connection);
+  }
+}

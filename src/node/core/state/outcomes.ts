@@ -1,0 +1,109 @@
+/**
+ * What entries have done, as far as the entries themselves do not say it, kept for those who watch: whether a condition held, what a counter came
+ * to, what expired. Log and outcomes together are the history of a partition (changes.ts). The rows are a table of the store, written in the
+ * same batch as the effects, in no snapshot and no scrub, since replicas differ in how far back theirs go.
+ *
+ *   row key  u64 BE index         row  per effect: u16 place of the command that says it | u16 0xffff, u32 key length, key,
+ *                                      u32 length of what follows (0: the key is deleted), value row (layout.ts)
+ *   row key  empty                row  u64 since, u64 through: of all entries with since < index <= through the rows are there
+ *
+ * INVARIANT: an entry without a row has done what its blind writes say, and nothing if it is none. So a row is written where a blind write had
+ * no effect, and where anything else had one.
+ * INVARIANT: where another build has applied entries meanwhile, `through` is not the applied index, and nothing before that is told any more.
+ */
+
+import { asBuffer, NO_BYTES } from '../../../common/bytes.ts';
+import { decide, isEvident } from './apply.ts';
+import { type Entry, type KeyCommand, keyCommands, NO_CONDITION } from './entry.ts';
+import { DamagedRowError, decodeValue, encodeValue, RECORD_MARK, type StoredValue } from './layout.ts';
+
+/** What an entry has made of a key; `stored` null: nothing. */
+export interface KeyEffect {
+  /** User key. */
+  readonly key: Uint8Array;
+  readonly stored: StoredValue | null;
+  /** It has the value that it had, which `stored` is without, and another time to expire. */
+  readonly touched?: boolean;
+}
+
+const EXPLICIT = 0xffff;
+
+/** Row key of an entry's outcome. */
+export function outcomeRow(index: number): Buffer {
+  const row = Buffer.allocUnsafe(8);
+  row.writeBigUInt64BE(BigInt(index), 0);
+  return row;
+}
+
+/** Returns the row of an entry that is not evident; null: it needs none. `effects`: what it wrote, in order. */
+export function outcomeOf(entry: Entry, effects: readonly KeyEffect[]): Buffer | null {
+  const seen = effects.filter(({ key }) => key[0] !== RECORD_MARK);
+  if (seen.length === 0) return null;
+  const commands = keyCommands(entry.command);
+  const parts: Buffer[] = [];
+  let at = 0;
+  for (const { key, stored } of seen) {
+    // Effects come in the order of the commands, under the very keys of these.
+    const place = commands.findIndex((command, index) => index >= at && command.key === key);
+    if (place >= 0) at = place + 1;
+    const kind = commands[place]?.kind;
+    // The value that was touched is as long as it is, and the log has it already.
+    if (kind === 'put' || kind === 'delete' || kind === 'touch') parts.push(u16(place));
+    else parts.push(explicit(key, stored));
+  }
+  return Buffer.concat(parts);
+}
+
+function u16(number: number): Buffer {
+  const bytes = Buffer.allocUnsafe(2);
+  bytes.writeUInt16LE(number, 0);
+  return bytes;
+}
+
+function explicit(key: Uint8Array, stored: StoredValue | null): Buffer {
+  const value = stored === null ? NO_BYTES : encodeValue(key, stored);
+  const head = Buffer.allocUnsafe(10 + key.byteLength);
+  head.writeUInt16LE(EXPLICIT, 0);
+  head.writeUInt32LE(key.byteLength, 2);
+  head.set(key, 6);
+  head.writeUInt32LE(value.byteLength, 6 + key.byteLength);
+  return Buffer.concat([head, value]);
+}
+
+/** Returns what an entry has done, in its order. `row`: what `outcomeOf` made of it, without a checksum. Throws `DamagedRowError`. */
+export function effectsOf(entry: Entry, row: Uint8Array | null): readonly KeyEffect[] {
+  const commands = keyCommands(entry.command);
+  if (row === null) return isEvident(entry) ? commands.map((command) => said(command, entry)) : [];
+  const buffer = asBuffer(row);
+  const effects: KeyEffect[] = [];
+  for (let at = 0; at < buffer.byteLength; ) {
+    const place = buffer.readUInt16LE(at);
+    at += 2;
+    if (place !== EXPLICIT) {
+      const command = commands[place];
+      if (command === undefined) throw new DamagedRowError('an outcome of a command that is not there');
+      effects.push(said(command, entry));
+      continue;
+    }
+    const keyEnd = at + 4 + buffer.readUInt32LE(at);
+    const key = buffer.subarray(at + 4, keyEnd);
+    const end = keyEnd + 4 + buffer.readUInt32LE(keyEnd);
+    const value = buffer.subarray(keyEnd + 4, end);
+    effects.push({ key, stored: value.byteLength === 0 ? null : decodeValue(key, value) });
+    at = end;
+  }
+  return effects;
+}
+
+/** What a put, a delete or a touch does that takes effect. */
+function said(command: KeyCommand, { index, epoch }: Entry): KeyEffect {
+  const { key } = command;
+  if (command.kind === 'touch') {
+    const { expiresAt } = command;
+    const stored = { kind: 'value', codec: 0, version: index, epoch, expiresAt, value: NO_BYTES } as const;
+    return { key, stored, touched: true };
+  }
+  const blind = 'condition' in command ? { ...command, condition: NO_CONDITION } : command;
+  const decision = decide(blind, index, epoch, null);
+  return { key, stored: decision.kind === 'write' ? decision.stored : null };
+}
