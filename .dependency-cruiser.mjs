@@ -87,6 +87,34 @@ const DIRECTIONS = {
   },
 };
 
+/** Pure and synchronous: events in, effects out. They run nothing but each other; scripts/check-source.mjs looks into them. */
+export const PURE = [
+  '^src/(node/core|router/controller|wire/protocol)/',
+  '^src/node/(wal|store)/contract\\.ts$',
+  '^src/router/(proxy/routing|store/topology-store)\\.ts$',
+  '^src/client/engine/(retry-policy|dedup|cluster-view|routes)\\.ts$',
+  '^src/common/(bytes|crc32c|damage|disk/disk|errors|format|hash|history|limits|native-hash|random|replica-choice|replica-id|text|topology)\\.ts$',
+  '^(lab/report|bench/workload|bench/report)/',
+  '^lab/check/(model|interpret|plan|search|brute-force|minimize|key-check|describe|timeline|watch-check)\\.ts$',
+  '^lab/chaos/(plan|figures|breaches|verdict|summary|text|cluster/health)\\.ts$',
+  '^bench/(load/(arrivals|gaps|histogram|recorder)|profile/budget|servers/sample)\\.ts$',
+  '^bench/compare/(document|etcd-requests|h2load-log|measurements|redis-benchmark|resp)\\.ts$',
+  '^bench/(growth|moves|reads)/(conditions|dimensions|document|figures|memory|page|rules)\\.ts$',
+];
+const library = (names) => `(^|/)node_modules/(${names})/`;
+const PURE_LIBRARIES = library('msgpackr|@node-rs|hdr-histogram-js');
+
+/** A library, and the only files of the product that may import it. */
+const OWNERS = [
+  [library('@grpc|grpc-health-check|protobufjs'), '^src/wire/'],
+  [library('level|classic-level'), '^src/common/disk/'],
+  [library('abstract-level'), '^src/level/'],
+  [library('snappy'), '^src/common/tables/block'],
+  [library('pino'), '^src/common/log'],
+  [library('prom-client'), '^src/common/metrics'],
+  ['^(node:)?fs(/promises)?$', '^src/(common/disk/node-disk|common/tables/files|cli/|testing/)'],
+];
+
 /** A room is a folder with an `index.ts`, its door. */
 const ROOMS = ['src', 'lab', 'bench']
   .flatMap((top) => readdirSync(top, { recursive: true }).map((file) => join(top, file)))
@@ -104,8 +132,20 @@ const rules = [
       to: { path: `^${parent}/`, pathNot: `^${parent}/(${[folder, ...below].join('|')})/` },
     })),
   ),
+  {
+    name: 'pure',
+    from: { path: PURE },
+    to: { pathNot: [...PURE, PURE_LIBRARIES], dependencyTypesNot: ['type-only'] },
+  },
+  ...OWNERS.map(([path, owner]) => ({
+    name: 'library-of-another',
+    from: { path: '^src/', pathNot: owner },
+    to: { path },
+  })),
+  // The client's own index.ts is the package's entry, which offers less than its rooms do.
   ...ROOMS.filter((room) => room !== 'src/client').map((room) => ({
     name: 'through-the-door',
+    // These measure single parts.
     from: { pathNot: [`^${room}/`, '^bench/(micro|sketches)/'] },
     to: { path: `^${room}/`, pathNot: `^${room}/index\\.ts$` },
   })),
@@ -114,7 +154,7 @@ const rules = [
 export default {
   forbidden: rules.map((rule) => ({ severity: 'error', ...rule })),
   options: {
-    exclude: '\\.test\\.ts$',
+    exclude: ['\\.test\\.ts$', '^test/'],
     doNotFollow: 'node_modules',
     parser: 'tsc',
     tsPreCompilationDeps: true,

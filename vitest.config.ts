@@ -25,7 +25,7 @@ const SIDE_BY_SIDE = {
   isolate: false,
 };
 
-/** `unit`, `timers` and `cluster` are `npm test`; CONTRIBUTING.md tells of the others. */
+/** `unit`, `timers` and `cluster` are `npm test`; docs/internals/testing.md tells of the others. */
 export default defineConfig({
   test: {
     // The Docker engine of the container tests is stopped, and what it has written is removed.

@@ -1,6 +1,6 @@
 /**
  * The result of a comparison as one JSON document, which is also what its tables are made of. Its shape is described in
- * docs/BENCHMARKS.md: fields are added, never renamed or removed while `format` stays the same. Latencies are in ms.
+ * the types below: fields are added, never renamed or removed while `format` stays the same. Latencies are in ms.
  */
 
 import { type Spread, spreadOf, spreadText } from '../report/spread.ts';

@@ -1,6 +1,6 @@
 /**
  * The results of growth as one JSON document, which is also what its tables and its page are made of. Its shape is described
- * in docs/BENCHMARKS.md: fields are added, never renamed or removed while `format` stays the same. A dimension that is measured
+ * by the types below: fields are added, never renamed or removed while `format` stays the same. A dimension that is measured
  * again replaces its former result; the others stay, each with what it was measured with.
  */
 import { formatNumber } from '#lab/report/index.ts';

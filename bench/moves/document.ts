@@ -1,6 +1,6 @@
 /**
  * The results of the measurement of moves as one JSON document, which is also what its table and its page are made of. Its shape is
- * described in docs/BENCHMARKS.md: fields are added, never renamed or removed while `format` stays the same. Latencies in ms.
+ * described by the types below: fields are added, never renamed or removed while `format` stays the same. Latencies in ms.
  */
 import { formatNumber } from '#lab/report/index.ts';
 import { formatBytes } from '#src/common/format.ts';

@@ -1,6 +1,6 @@
 /**
  * The result of a benchmark as one JSON document, which is also what the table and the page are made of. Its shape is
- * described in docs/BENCHMARKS.md: fields are added, never renamed or removed while `format` stays the same.
+ * described by the types below: fields are added, never renamed or removed while `format` stays the same.
  * Latencies are in ms, times in s since the measured part of a run began, unless a name says otherwise.
  */
 

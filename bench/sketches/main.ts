@@ -1,6 +1,6 @@
 /**
  * `npm run bench:sketches [-- OPERATIONS]`: what finds the hottest keys, against the truth and against another sketch, on one thread that does
- * nothing else. 10 million operations over a million keys by default; prints a table per distribution. docs/HOT-KEYS.md has figures.
+ * nothing else. 10 million operations over a million keys by default; prints a table per distribution. docs/BENCHMARKS.md has figures.
  */
 import { measureSketches } from './sketches.ts';
 

@@ -1,5 +1,5 @@
 /**
- * Operating errors and assertions. Three kinds of trouble are kept apart (docs/GUARANTEES.md, "Errors"):
+ * Operating errors and assertions. Three kinds of trouble are kept apart (docs/ERRORS.md):
  * bugs (`assert`, the process exits), fail-stop (`FailStop`, the process exits and recovers from its WAL), and
  * operating errors (`RingkeepError`, a code and an outcome, handed to the caller).
  * No code matches on message text: `code` and `outcome` are the contract.

@@ -3,7 +3,7 @@
  * Why: an id that was in use and whose directory (or drop) made the node forget it must never come back as an empty
  * replica, whatever stale record is pushed: it would acknowledge to a leader that counts on its lost promise.
  * INVARIANT: a node creates an empty replica for an id only in the boot that the id names, and at most once in it; so
- * an id is never reused (DESIGN section 5, invariant 9). Controllers mint an id for a node's present boot only.
+ * an id is never reused (docs/internals/protocol.md, invariant 9). Controllers mint an id for a node's present boot only.
  * Node ids, incarnations and random parts have no dot, save that a node id may: the last three dots count.
  */
 import { assert } from './errors.ts';

@@ -1,7 +1,7 @@
 /**
  * The topology: which replicas vote on a partition, who leads it in which epoch, and where the nodes are.
  * It is written by the controller alone, by compare-and-swap on a record's revision, and pushed to everybody.
- * INVARIANT: `leader` is written once per epoch and never cleared within it (DESIGN section 5).
+ * INVARIANT: `leader` is written once per epoch and never cleared within it (docs/internals/protocol.md, "The record").
  * These shapes are also the wire messages of proto/ringkeep.proto (`Topology`, `PartitionRecord`, `NodeRecord`).
  */
 
@@ -18,7 +18,7 @@ export interface Leader {
   readonly boot: number;
 }
 
-/** The configuration record of one partition. `configuration` names `voters`; see DESIGN.md section 5 for the rules. */
+/** The configuration record of one partition. `configuration` names `voters`; see docs/internals/protocol.md for the rules. */
 export interface PartitionRecord {
   readonly partition: number;
   /** Compare-and-swap version, from 1. */

@@ -3,7 +3,7 @@
  * checks alone and never read by the cluster: what a replica does is compared with it.
  * It repeats the rules of the state machine in the simplest way: an unbounded memory of request ids, a history per
  * key. Only the question whether a session still exists is asked of the production table, replayed here in log order.
- * INVARIANT: the log only grows; a request id takes effect at most once (DESIGN section 5, 11).
+ * INVARIANT: the log only grows; a request id takes effect at most once (docs/internals/protocol.md, invariant 11).
  */
 import { toLatin1 } from '../../src/common/bytes.ts';
 import { SUB_KEPT_MS } from '../../src/common/limits.ts';

@@ -1,6 +1,6 @@
 /**
- * The invariants of DESIGN section 5, checked after every step on the replicas that the step touched. The numbers in
- * the messages are those of that section. What is known comes from outside of the cores: records given to the WALs,
+ * The invariants of docs/internals/protocol.md, checked after every step on the replicas that the step touched. The numbers in
+ * the messages are those of that page. What is known comes from outside of the cores: records given to the WALs,
  * fsyncs, messages sent, records of the topology store; a core's own report is compared with these.
  * It does not check what clients see: `client-checks.ts` does; nor rows in the stores: `row-checks.ts`.
  */

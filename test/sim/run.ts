@@ -43,7 +43,7 @@ export interface SimulationResult {
 
 /** A new cluster serves within this. */
 const FORMATION_MS = 10_000;
-/** After healing, every partition takes a write within this (DESIGN section 5, invariant 13). */
+/** After healing, every partition takes a write within this (docs/internals/protocol.md, invariant 13). */
 const RECOVERY_MS = 20_000;
 /** ... and then every replica has everything within this. */
 const SETTLE_MS = 20_000;

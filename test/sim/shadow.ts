@@ -1,7 +1,7 @@
 /**
  * Shadows: what a node's WAL must hold, worked out from the records given to it and the fsyncs it reported. The checks
  * ask shadows, never the cores, which entries a replica holds durably.
- * INVARIANT: a crash loses a suffix of the records that were not fsynced, and nothing else (DESIGN section 5, 5).
+ * INVARIANT: a crash loses a suffix of the records that were not fsynced, and nothing else (docs/internals/protocol.md, invariant 5).
  */
 import { crc32c } from '../../src/common/crc32c.ts';
 import type { RecoveredReplica, ReplicaMeta, WalAppend } from '../../src/node/wal/contract.ts';

@@ -1,6 +1,6 @@
 /**
  * A storage node as the controller sees it: promises, logs of (epoch, serial) entries, reports. It keeps the node side of
- * the controller's DESIGN.md; replication is done by `ScriptedCluster` in one piece. Logs are exact, so the cluster can
+ * docs/internals/protocol.md; replication is done by `ScriptedCluster` in one piece. Logs are exact, so the cluster can
  * check that no committed entry is ever missing from an established leader.
  */
 import { mayCreateReplica } from '../../src/common/replica-id.ts';
@@ -133,7 +133,7 @@ export class ScriptedNode {
     replica.log.push({ epoch: record.epoch, serial: nextSerial() });
   }
 
-  /** Answers a Seal as DESIGN section 5 demands; null when it says nothing. */
+  /** Answers a Seal as docs/internals/protocol.md demands; null when it says nothing. */
   seal(seal: Seal): SealReply | null {
     const replica = this.replicas.get(seal.partition);
     if (replica === undefined || replica.id !== seal.replica || replica.damaged) return null;

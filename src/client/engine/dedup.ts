@@ -11,7 +11,7 @@
  * INVARIANT: the session time of a write that may have been applied is never newer than the moment at which
  * its session can first have existed. So if that session has expired, the retry is refused, and is never
  * applied again (G4).
- * Source: DESIGN section 4, deduplication.
+ * Source: docs/internals/protocol.md, "Deduplication".
  */
 import { NO_BYTES } from '../../common/bytes.ts';
 import { assert } from '../../common/errors.ts';

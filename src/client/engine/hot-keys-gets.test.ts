@@ -160,11 +160,16 @@ describe('a direct client', () => {
       all.push(db.get('hot'));
       await new Promise((resolve) => setImmediate(resolve));
     }
-    for (const node of [n1, n3]) node.script = (request, session) => session.reply(fixture.answer(request));
+    // An answer to a hedge would cancel its get at the copy too, so none comes before those are counted.
+    const answers: (() => void)[] = [];
+    for (const node of [n1, n3])
+      node.script = (request, session) => void answers.push(() => session.reply(fixture.answer(request)));
     const atCopy = n2.requests.length;
     fixture.lead({ [HOME]: 'n3' });
     await until('what was at home is at its new leader', () => n3.requests.length > 0);
     expect(n2.cancels.length).toBeLessThan(atCopy);
+    for (const node of [n1, n3]) node.script = (request, session) => session.reply(fixture.answer(request));
+    for (const answer of answers) answer();
     fixture.lead({ [HOME]: 'n3', [AT2]: 'n1' });
     expect(await Promise.all(all)).toHaveLength(all.length);
     expect(n3.requests.every(({ saltIn }) => (saltIn ?? 0) === 0)).toBe(true);

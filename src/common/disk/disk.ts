@@ -1,7 +1,7 @@
 /**
- * The one interface to storage bytes. Two implementations: `node-disk.ts` (the real one, the only module that imports
- * `node:fs` for storage) and `sim-disk.ts` (virtual time, loses any subset of unsynced sectors at a crash, can be
- * told to fail). Blocking calls are for start-up and rare maintenance; the hot path uses the callback calls.
+ * The one interface to storage bytes. `node-disk.ts` is the real one, and the only module that imports `node:fs` for storage;
+ * clusters in tests have `memory-disk.ts`, and the simulation `sim-disk.ts`, which loses unsynced sectors at a crash.
+ * Blocking calls are for start-up and rare maintenance; the hot path uses the callback calls.
  * Callbacks, not promises: the simulator runs them from its own event queue.
  * Errors carry a `DiskError.code`; nothing is retried here.
  */

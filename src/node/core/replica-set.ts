@@ -1,6 +1,6 @@
 /**
  * Which replicas this node holds: brings them back after a restart, makes a new one when a record names it, drops one
- * when an established record without previous voters no longer does (DESIGN.md section 5, "Removal").
+ * when an established record without previous voters no longer does (docs/internals/protocol.md, "Removal").
  * INVARIANT: an empty replica is created only under an id minted for this very process run, and once (replica-id.ts).
  */
 import { NO_BYTES } from '../../common/bytes.ts';

@@ -1,6 +1,6 @@
 /**
  * What happens to a store's directory before LevelDB sees it: every block is checked, and what is damaged is mended or cut out.
- * The argument, crashes in between included, is in DESIGN.md.
+ * The argument, crashes in between included, is in docs/internals/store.md, "Opening".
  * INVARIANT: LevelDB is opened on whole files only.
  * INVARIANT: where rows are cut out, CHECKED says so durably before the bytes that showed it go.
  */

@@ -1,6 +1,6 @@
 /**
  * The node's `Store` on LevelDB. Owns the order of operations, what survives a crash, and the throttling of
- * `clear`. It knows nothing of keys. LevelDB writes and compacts; what is read, reader.ts reads and checks (its DESIGN.md).
+ * `clear`. It knows nothing of keys. LevelDB writes and compacts; what is read, reader.ts reads and checks (docs/internals/store.md).
  * INVARIANT: LevelDB's own log is never trusted. It is written without fsync, and after a power cut its
  * reader skips unreadable blocks and goes on behind them (db/log_reader.cc, kBadRecord): a hole, not a
  * prefix. So opening deletes it. What remains are the tables that the MANIFEST names; each is a whole

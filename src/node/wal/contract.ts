@@ -97,7 +97,7 @@ export interface Wal {
   /**
    * Drops whole segments from the head, no more than leaves `keepBytes` (for followers that come back), after
    * writing every newest meta again. Entries below their partition's floor (exclusive) go; those from it on
-   * stay, and so that a few of them do not keep everything, they are rewritten to the end of the log (DESIGN.md
+   * stay, and so that a few of them do not keep everything, they are rewritten to the end of the log (docs/internals/log.md
    * says how many). `floors` lacks a partition: nothing of it is needed. Goes on in the background; one at a
    * time, a further call meanwhile does nothing.
    */

@@ -37,7 +37,7 @@ export const TYPE_MARK = 5;
 /** META only: it starts an empty log at its base, whatever was there. */
 export const FLAG_RESET = 1;
 /**
- * ENTRY only: the log holds it already; this is its new place (DESIGN.md, "Entries that hold the head back").
+ * ENTRY only: the log holds it already; this is its new place (docs/internals/log.md, "Rewrites").
  */
 export const FLAG_REWRITE = 2;
 

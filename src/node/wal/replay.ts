@@ -1,7 +1,7 @@
 /**
  * What the records of a WAL mean to a recovery: it is fed pieces in log order and keeps, per partition, the
  * log as it stands and whether it can be trusted. Decides between torn tail and damage; does no I/O. The
- * argument is DESIGN.md.
+ * argument is in docs/internals/log.md.
  * INVARIANT: after a gap (lsns that were durable and cannot be read) a partition is trusted only if a later
  * record of it, or a mark, names the very record before the gap as its last one; else it is damaged from
  * there on.

@@ -1,7 +1,7 @@
 /**
  * What holds the log's head back, and reading it so that it can be rewritten to the end: which partitions, in
- * which order, how much. Appends nothing itself and cuts nothing; the argument is in DESIGN.md, "Entries that
- * hold the head back".
+ * which order, how much. Appends nothing itself and cuts nothing; the argument is in docs/internals/log.md,
+ * "Rewrites".
  * INVARIANT: a run is handed over whole, in the event in which it was found complete: all that the disk has
  * of it, the rest being pending; and only if nothing was taken out of the log since it was read.
  * INVARIANT: the segment that is reached is not behind the first one that a partition without a run needs.

@@ -1,5 +1,5 @@
 /**
- * Opens a node's WAL: recovery, then the writer on top of what it found. See DESIGN.md in this folder. The
+ * Opens a node's WAL: recovery, then the writer on top of what it found. See docs/internals/log.md. The
  * pieces: `record`, `segment`, `manifest`, `payloads` (bytes), `replay`, `tail`, `recovery` (start), `group`,
  * `segment-files`, `space`, `reader`, `rewrites`, `writer` (running), `wal-index` (both), `dump` (for people).
  */

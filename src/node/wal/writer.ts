@@ -1,6 +1,6 @@
 /**
  * The open WAL: appends, groups, marks, full disks and dropping the head. One group at a time is written and
- * fsynced; what is appended meanwhile is the next one. The crash argument is in DESIGN.md.
+ * fsynced; what is appended meanwhile is the next one. The crash argument is in docs/internals/log.md.
  * INVARIANT: group g + 1 is written only after the fsync of g has returned: the durable lsn in a record proves all up to it.
  * INVARIANT: nothing is retried after a failed fsync; a group that met a full disk is written again at the same place, byte
  * for byte (more may follow it).

@@ -5,8 +5,10 @@
  * INVARIANT: a request goes to no node that would pass over a part of it: count an increment of a sub-counter at home, tell more than a range.
  * INVARIANT: a request is handed to a stream only after its welcome; what waits in the queue has not left this process.
  */
+
 import type { Clock } from '../../common/clock.ts';
 import { assert, type ErrorCode, RingkeepError } from '../../common/errors.ts';
+import { PROTOCOL_MAX } from '../../common/limits.ts';
 import type { Log } from '../../common/log.ts';
 import { type ConnectionSignals, type Reconnecting, reconnecting } from '../../wire/dial/index.ts';
 import {
@@ -172,7 +174,7 @@ export class Lane {
       const text = `the time ran out before node ${this.node} took the request`;
       return this.#reject(forward, 'DEADLINE_EXCEEDED', text);
     }
-    if (this.#protocol < sinceProtocol(request)) {
+    if (this.#protocol < PROTOCOL_MAX && this.#protocol < sinceProtocol(request)) {
       // Another node that leads there later will know.
       const text = `node ${this.node} speaks an earlier protocol, which has no such ${request.operation}`;
       const { code, message } = new RingkeepError('UNAVAILABLE', text);

@@ -84,6 +84,12 @@ describe('Routing', () => {
     expect(routing.leader(0)).toMatchObject({ node: 'n1', recorded: true });
   });
 
+  it('forgets a hint with the node that it names', () => {
+    routing.hint(0, 'n2', 2);
+    routing.apply(topology(16, [], [{ ...nodeRecord('n2'), membership: 'NODE_GONE' }]));
+    expect(routing.leader(0)).toMatchObject({ node: 'n1', recorded: true });
+  });
+
   it('hands on everything it knows', () => {
     routing.apply(topology(17, [second]));
     expect(routing.topology()).toMatchObject({ full: true, revision: 17, partitions: 4, records: [second] });

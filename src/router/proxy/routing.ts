@@ -1,7 +1,7 @@
 /**
  * The router's view of the topology: which address serves a partition's leader. Keeps the newest of every record,
  * whatever order updates arrive in, and the hints that NOT_LEADER answers carry. Sends nothing, retries nothing.
- * INVARIANT: a record is replaced only by one that is newer by (epoch, revision); a hint never outlives a newer record.
+ * INVARIANT: a record is replaced only by one that is newer by (epoch, revision); a hint never outlives a newer record, or its node.
  */
 import { type NodeRecord, noteNode, type PartitionRecord, type Topology } from '../../common/topology.ts';
 
@@ -55,6 +55,8 @@ export class Routing {
       noteNode(this.#nodes, node);
       this.#nodeRevisions.set(node.id, topology.revision);
     }
+    for (const [partition, { node }] of this.#hints)
+      if (!this.#nodes.has(node)) this.#hints.delete(partition);
     this.#revision = Math.max(this.#revision, topology.revision);
     return true;
   }

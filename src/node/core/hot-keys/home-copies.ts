@@ -1,7 +1,7 @@
 /**
  * The salted keys of a partition as its leader sees them: it lets the leaders of other partitions hold copies of a key, and has all of them
  * drop these before it appends a write of the key. So while a copy can answer, the log has no newer write of its key than the copy's, and
- * whoever reads, at whatever level, sees nothing that the copy does not (docs/HOT-KEYS.md, decision 0018).
+ * whoever reads, at whatever level, sees nothing that the copy does not (docs/internals/hot-keys.md).
  * INVARIANT: a write of a salted key is appended only while none of its copies can answer (copy-orders.ts). Asserted in `appended`.
  * INVARIANT: an install carries what is decided, no entry of the log behind that touches the key, and a quorum has confirmed this leader
  * after the token of the install was made. A leader that was deposed meanwhile has no use for the tokens that it has.

@@ -2,7 +2,7 @@
  * The follower's half of replication: promises epochs when the controller asks for a seal, checks an append against its own log,
  * truncates on conflict, takes snapshots, and acknowledges what it has verified to match *this* leader's log and what is durable here,
  * whichever is less. Elections are not its business: the controller reserves epochs.
- * The rules are those of DESIGN.md section 5; do not simplify one without a simulation to show for it.
+ * The rules are those of docs/internals/protocol.md; do not simplify one without a simulation to show for it.
  * INVARIANT: nothing at or below the commit index is touched; an acknowledgement or confirmation leaves only while its epoch is the
  * promised one, and only when that promise is durable.
  */

@@ -1,7 +1,7 @@
 /**
  * Where a write is taken and acknowledged: from a client's request to an entry in the leader's log (`propose`), and from its
  * decision back to the reply (`decided`), or to what its client is told when the leader is deposed (`end`). The
- * acknowledgement level only decides when the reply leaves (DESIGN.md section 4).
+ * acknowledgement level only decides when the reply leaves (docs/internals/protocol.md, "Writes").
  * INVARIANT: a request id has at most one undecided entry in this leader's log; a `leader` acknowledgement leaves only
  * for a blind write that is durable here, while a quorum has been heard from within the lease.
  */

@@ -1,5 +1,5 @@
 /**
- * The replica's part of the scrub (DESIGN.md section 6): a log entry names an index; every replica that decides it hashes
+ * The replica's part of the scrub (docs/internals/protocol.md, "Scrub"): a log entry names an index; every replica that decides it hashes
  * its rows as of exactly that index, verifying every checksum on the way, and tells the leader; the leader compares
  * (round.ts). It finds what nobody reads: cold values that have rotted, and replicas that have diverged. How fast
  * it reads is for the node to say (scheduler.ts).

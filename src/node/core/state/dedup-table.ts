@@ -1,5 +1,5 @@
 /**
- * Deduplication (DESIGN.md section 4): which request ids have taken effect. Part of the replicated state: every change
+ * Deduplication (docs/internals/protocol.md): which request ids have taken effect. Part of the replicated state: every change
  * is a function of the log alone, so all replicas agree; it lives in memory, is written to the store at checkpoints and
  * in snapshots, and is rebuilt by replay from there.
  * A session keeps the sequences seen at or above the client's low water. It expires by a log entry, never by a clock.

@@ -1,7 +1,7 @@
 /**
  * Rebuilds a partition's record from what the replicas have sworn to, when the store has lost it or gone back in time.
  * Fenced: nothing is written before a quorum of every set that the highest evidence names has been heard; then the epoch
- * is reserved above everything known. The argument why that is enough is in this folder's DESIGN.md ("Rebuild").
+ * is reserved above everything known. The argument why that is enough is in docs/internals/controller.md ("Rebuild").
  * INVARIANT: the rebuilt record's voters count as led, so neither set of its pair can be given up unheard.
  */
 import { type PartitionRecord, quorumSize, type Replica } from '../../../common/topology.ts';

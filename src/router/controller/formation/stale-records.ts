@@ -6,7 +6,7 @@
  * INVARIANT: nothing is written over a found record before of each of its sets so many have been heard and compared that every
  * quorum of it has one of them. Replicas that are lost for good cannot be heard; a set that has lost so many that this cannot
  * be reached can never elect again, so it is enough to hear those that are left.
- * The argument is in this folder's DESIGN.md ("Rebuild").
+ * The argument is in docs/internals/controller.md ("Rebuild").
  */
 import { type PartitionRecord, quorumSize, type Replica } from '../../../common/topology.ts';
 import type { ReplicaReport } from '../../../wire/protocol/index.ts';

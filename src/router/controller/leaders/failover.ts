@@ -5,7 +5,7 @@
  * INVARIANT: Seals are sent only for a reservation that the store has confirmed; a leader is recorded only after a quorum
  * of each set has sealed it, and it is the one with the highest last (epoch, index) of all the answers that count.
  * Of two voters of which one is lost, the other stands for that quorum (`two-voters.ts`).
- * Source: DESIGN.md section 5; the state diagram is in this folder's DESIGN.md.
+ * Source: docs/internals/protocol.md, "Failover"; the state diagram is in docs/internals/controller.md.
  */
 import { type PartitionRecord, quorumSize, type Replica } from '../../../common/topology.ts';
 import type { ReplicaReport, SealReply } from '../../../wire/protocol/index.ts';

@@ -2,7 +2,7 @@
  * A set of two voters of which one is lost. It commits nothing any more, but the survivor holds all that it has committed, so
  * that one may be elected alone, to fill a learner. Owns only the questions; `failover.ts` and `reconfiguration.ts` act on them.
  * INVARIANT: no quorum of commits or reads gets smaller, and a voter that is only silent is waited for.
- * The argument is in this folder's DESIGN.md ("Two voters").
+ * The argument is in docs/internals/controller.md ("Two voters").
  */
 import type { PartitionRecord, Replica } from '../../../common/topology.ts';
 import { type Context, hasReplica, hasTwoVotersOnly } from '../state/index.ts';

@@ -2,7 +2,7 @@
  * The rules of a partition's record: every legal write, made here and checked here. Nothing else builds a record.
  * INVARIANT: `leader` is written once per epoch and never cleared within it; a new epoch has a fresh reservation and no
  * leader; `voters` and `previousVoters` include every set that may hold an otherwise unreplicated commit.
- * Source: DESIGN.md section 5 (Record, Failover, Reconfiguration); the reasons are in this folder's DESIGN.md.
+ * Source: docs/internals/protocol.md ("The record", "Failover", "Reconfiguration").
  */
 import { assert } from '../../../common/errors.ts';
 import type { Leader, PartitionRecord, Replica } from '../../../common/topology.ts';

@@ -4,7 +4,7 @@
  * the store names. So a directory that was put back from a copy is found out before it has answered anything: the store names a
  * later run that it knows nothing of. An earlier one that it has forgotten tells that the store was put back, not the directory.
  * INVARIANT: a run is named only after a run that its directory knows. A run that is not named is silent.
- * What remains: docs/decisions/0012-a-run-is-admitted.md.
+ * What remains: docs/internals/controller.md, "Admission".
  */
 import type { FormerRun, NodeRecord } from '../../../common/topology.ts';
 import type { NodeState } from './nodes.ts';

@@ -1,7 +1,7 @@
 /**
  * The controller's copy of the topology store and its outstanding requests. Knows what is confirmed and what is not.
  * INVARIANT: at most one request per key is outstanding; a write that failed or whose outcome is unknown is read back
- * before the key is written again, never repeated blindly (DESIGN section 5, Record).
+ * before the key is written again, never repeated blindly (docs/internals/protocol.md, "The record").
  */
 import { assert } from '../../../common/errors.ts';
 import {
