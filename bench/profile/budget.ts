@@ -19,7 +19,7 @@ export interface CpuProfile {
 export type ProcessKind = 'node' | 'router' | 'client' | 'other';
 
 const MARKS: readonly (readonly [ProcessKind, RegExp])[] = [
-  ['node', /\/dist\/node\/core\/leadership\.js$/],
+  ['node', /\/dist\/node\/core\/(leadership|replication\/leader)\.js$/],
   ['router', /\/dist\/router\/proxy\.js$/],
   ['client', /\/dist\/bench\/load\/loop\.js$/],
 ];

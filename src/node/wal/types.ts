@@ -6,7 +6,7 @@
 import type { DiskError } from '../../common/disk/disk.ts';
 import type { Replica } from '../../common/topology.ts';
 
-/** User keys with `from <= key < to`, in hexadecimal digits (`core/lost-keys.ts`). */
+/** User keys with `from <= key < to`, in hexadecimal digits (`core/state/lost-keys.ts`). */
 export type LostKeys = readonly [from: string, to: string];
 
 /** Durable state of a replica besides its log: identity, promise, the sets the promise was made for, snapshot base. */
