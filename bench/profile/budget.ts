@@ -19,7 +19,7 @@ export interface CpuProfile {
 export type ProcessKind = 'node' | 'router' | 'client' | 'other';
 
 const MARKS: readonly (readonly [ProcessKind, RegExp])[] = [
-  ['node', /\/dist\/node\/core\/.*leadership\.js$/],
+  ['node', /\/dist\/node\/core\/(leadership|replication\/leader)\.js$/],
   ['router', /\/dist\/router\/proxy\b/],
   ['client', /\/dist\/bench\/load\/loop\.js$/],
 ];
@@ -30,9 +30,9 @@ const PARTS: readonly (readonly [string, RegExp])[] = [
   ['WAL', /\/dist\/node\/wal\/|\/dist\/common\/disk\/node-disk\.js$|^(fdatasync|writeBuffers?|writev?)$/],
   [
     'LevelDB',
-    /\/dist\/node\/(level-store\.js$|store\/)|\/common\/tables\/|snappy|classic-level|abstract-level/,
+    /\/dist\/node\/store\/|\/common\/tables\/|snappy|classic-level|abstract-level/,
   ],
-  ['checksums and hashes', /\/dist\/common\/(crc32c|hash|native-hash|xxh64)\.js$/],
+  ['checksums and hashes', /\/dist\/common\/(crc32c|hash|native-hash)\.js$/],
   ['codecs', /\/dist\/wire\/codecs\//],
   ['streams of our own', /\/dist\/wire\//],
   ['gRPC', /@grpc\//],
