@@ -117,7 +117,7 @@ function checkNamedFiles(file, text) {
 }
 
 const cliSources = files
-  .filter((file) => /^(?:src\/cli|bench)\/.*(?<!\.test)\.ts$/.test(file))
+  .filter((file) => /^(?:src\/cli|lab|bench)\/.*(?<!\.test)\.ts$/.test(file))
   .map(read)
   .join('\n');
 const flags = new Set(['--help', '--version']);
@@ -205,7 +205,7 @@ function checkMetrics(file, text) {
   ]
     .map(read)
     .join('\n');
-  const known = (name) => sources.includes(`'${name}'`) || sources.includes(`'ringkeep_node_${name}'`);
+  const known = (name) => new RegExp(`'(ringkeep_node_)?${name}'|^  ${name}: `, 'm').test(sources);
   for (const [index, line] of text.split('\n').entries()) {
     for (const [, name] of line.matchAll(/ringkeep_(?:node|router)_([a-z\d_]+[a-z])/g)) {
       if (!known(name)) say(file, index + 1, `there is no metric ${name}`);

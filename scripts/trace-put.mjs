@@ -7,6 +7,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -37,6 +38,16 @@ async function takeCalls(pids) {
   return calls;
 }
 
+/** Has a call open that nobody answers: a client's timer runs only while one is, and is no part of the way. */
+async function waitInVain(ms) {
+  const mute = createServer((socket) => socket.unref().on('error', () => {})).listen(0, '127.0.0.1');
+  await once(mute, 'listening');
+  const waiting = connect(`ringkeep://127.0.0.1:${mute.address().port}`);
+  await waiting.get('key', { timeoutMs: Math.ceil(ms) }).catch(() => {});
+  waiting.destroy();
+  mute.close();
+}
+
 /** Returns the names of the functions that puts pass, by file. */
 async function trace(db, pids) {
   const putAll = async (prefix) => {
@@ -48,7 +59,7 @@ async function trace(db, pids) {
   await putAll('key');
   const tookMs = performance.now() - began;
   const busy = await takeCalls(pids);
-  await delay(tookMs);
+  await waitInVain(tookMs);
   const idle = await takeCalls(pids);
   const files = new Map();
   for (const [key, count] of busy) {

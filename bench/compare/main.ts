@@ -1,3 +1,8 @@
+/**
+ * `npm run bench:compare`: Ringkeep beside etcd and Redis on this machine, in interleaved rounds. Tells its progress on
+ * stderr, prints medians and ratios on stdout, and writes all figures as one JSON document. docs/BENCHMARKS.md has the
+ * method. Exit status: 0 when all was measured, whatever the ratios are; 1 when something failed to run.
+ */
 import { Command } from 'commander';
 import { count, note } from '#src/cli/shared/index.ts';
 import { someOf } from '../options.ts';

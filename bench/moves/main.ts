@@ -1,3 +1,8 @@
+/**
+ * `npm run bench:moves`: what clients see while a cluster of three nodes becomes one of five and one of three again. Tells its progress
+ * on stderr, prints a table on stdout, and writes one JSON document and a page. docs/BENCHMARKS.md has the method. Exit status: 0 when
+ * all was measured, whatever the figures are; 1 when something failed to run.
+ */
 import { Command } from 'commander';
 import { count } from '#src/cli/shared/index.ts';
 import { decimal } from '../options.ts';

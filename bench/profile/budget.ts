@@ -28,10 +28,7 @@ const MARKS: readonly (readonly [ProcessKind, RegExp])[] = [
 const PARTS: readonly (readonly [string, RegExp])[] = [
   ['core', /\/dist\/node\/core\//],
   ['WAL', /\/dist\/node\/wal\/|\/dist\/common\/disk\/node-disk\.js$|^(fdatasync|writeBuffers?|writev?)$/],
-  [
-    'LevelDB',
-    /\/dist\/node\/store\/|\/common\/tables\/|snappy|classic-level|abstract-level/,
-  ],
+  ['LevelDB', /\/dist\/node\/store\/|\/common\/tables\/|snappy|classic-level|abstract-level/],
   ['checksums and hashes', /\/dist\/common\/(crc32c|hash|native-hash)\.js$/],
   ['codecs', /\/dist\/wire\/codecs\//],
   ['streams of our own', /\/dist\/wire\//],

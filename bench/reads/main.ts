@@ -1,3 +1,9 @@
+/**
+ * `npm run bench:reads`: throughput and latency of the four read levels, on a cluster that is healthy, at its limit, with a slow
+ * follower, and with its leader paused. Tells rows on stderr as it goes, prints tables on stdout, and writes one JSON document and
+ * a page. docs/BENCHMARKS.md has the method. Exit status: 0 when all was measured, whatever the figures are; 1 when something
+ * failed to run.
+ */
 import { Command, Option } from 'commander';
 import { count } from '#src/cli/shared/index.ts';
 import type { ReadLevel } from '#src/client/index.ts';

@@ -1,3 +1,8 @@
+/**
+ * The course of the measurement of reads: in every round each level in each condition, then quorum reads of keys with a pending
+ * write, all on one cluster of three nodes with one partition. What fails is noted, and the next one starts on a new cluster.
+ * INVARIANT: one cluster runs at a time.
+ */
 import { type Case, type Host, orderOf, runCases, type Testbed } from '../study/index.ts';
 import { CONDITIONS, type ReadPace, SLOW, sizeOf } from './conditions.ts';
 import { pauseLeader, slowFollower } from './disturbances.ts';

@@ -1,3 +1,8 @@
+/**
+ * `npm run bench:salts`: what copies of hot keys gain, and what a write of such a key costs. Tells its progress on stderr, prints tables on
+ * stdout, and writes one JSON document and a page. docs/BENCHMARKS.md has the method. Exit status: 0 when all was measured, whatever the
+ * figures are; 1 when something failed to run.
+ */
 import { Command, Option } from 'commander';
 import { count } from '#src/cli/shared/index.ts';
 import { decimal } from '../options.ts';

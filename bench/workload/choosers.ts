@@ -1,6 +1,6 @@
 /**
  * Which record an operation is about: YCSB's request distributions over the records that are there, those inserted meanwhile
- * included. A record is a number in [0, count()); which key it has is keys.ts.
+ * included. A record is a number in [0, count()); which key it has is records.ts.
  * INVARIANT: a record that is not there yet is never chosen.
  */
 import type { Random } from '#src/common/random.ts';

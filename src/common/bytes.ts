@@ -65,3 +65,8 @@ export function hashOfKey(key: Uint8Array): number {
   hash = Math.imul(hash, HASH_FACTOR);
   return hash ^ (hash >>> 24);
 }
+
+/** Returns the first key behind `key`. */
+export function keyAfter(key: Uint8Array): Uint8Array {
+  return Buffer.concat([key], key.length + 1);
+}

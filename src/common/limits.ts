@@ -3,7 +3,7 @@
  * change travel in the option objects that name these as defaults; the rest are protocol constants.
  */
 
-/** Protocol versions this build speaks, inclusive; what each adds is in wire/versions.ts. */
+/** Protocol versions this build speaks, inclusive; what each adds is in wire/protocol/versions.ts. */
 export const PROTOCOL_MIN = 1;
 export const PROTOCOL_MAX = 4;
 /** The first version with scrubs on demand. */
@@ -94,7 +94,7 @@ export const PROBE_BYTES_MAX = 256 * 1024;
 /** Longest gRPC message, either way: a value at the ceiling plus a batch around it. */
 export const MESSAGE_BYTES_MAX = 16 * 1024 * 1024;
 /**
- * The longest request or reply by itself, in the estimate of wire/sizes.ts; a longer one is refused before it is sent, since the
+ * The longest request or reply by itself, in the estimate of wire/protocol/sizes.ts; a longer one is refused before it is sent, since the
  * transport would end the stream.
  */
 export const ITEM_BYTES_MAX = MESSAGE_BYTES_MAX - 4096;

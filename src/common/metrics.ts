@@ -47,30 +47,33 @@ export function boundedLabel(max: number): (value: string) => string {
   };
 }
 
-/** A number, or one for each series behind the values of its labels. */
-type Reading = number | Iterable<readonly (string | number)[]>;
+/** The labels of a series, and what is added to it. */
+export type Row = readonly [labels: Record<string, string>, value: number];
 
 /** Registers a metric that is kept elsewhere and read at each scrape: a counter if its name ends in `_total`, else a gauge. */
 export function expose(
   registry: Registry,
   name: string,
   help: string,
-  read: () => Reading,
+  read: () => number | Row[],
   labelNames: string[] = [],
 ): void {
-  const metric: Counter | Gauge = new (name.endsWith('_total') ? Counter : Gauge)({
+  new (name.endsWith('_total') ? Counter : Gauge)({
     name,
     help,
     labelNames,
     registers: [registry],
     collect() {
       const reading = read();
-      metric.reset();
-      for (const row of typeof reading === 'number' ? [[reading]] : reading) {
-        const labels = Object.fromEntries(labelNames.map((label, at) => [label, row[at]]));
-        if (metric instanceof Gauge) metric.set(labels, Number(row.at(-1)));
-        else metric.inc(labels, Number(row.at(-1)));
-      }
+      this.reset();
+      if (typeof reading !== 'number') for (const [labels, value] of reading) this.inc(labels, value);
+      else if (this instanceof Gauge) this.set(reading);
+      else this.inc(reading);
     },
   });
+}
+
+/** Returns counts by name as the series of one label. */
+export function byLabel(label: string, counts: Iterable<readonly [string, number]>): Row[] {
+  return Array.from(counts, ([name, count]) => [{ [label]: name }, count]);
 }

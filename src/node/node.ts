@@ -20,6 +20,7 @@ import {
   makeHello,
   type NodeStatus,
   type ServerIdentity,
+  type Services,
   type Welcome,
 } from '../wire/protocol/index.ts';
 import { createHttpServer, createServer, type HttpServer, type WireServer } from '../wire/server/index.ts';
@@ -41,7 +42,6 @@ import {
   type Opening,
   PeerLinks,
   ReplicaStats,
-  RequestStreams,
   type RunnerOutputs,
   type RunningNode,
   randomId,
@@ -67,7 +67,6 @@ class NodeShell {
   #http: HttpServer | null = null;
   #peers!: PeerLinks;
   #controllers: ControllerLinks | null = null;
-  #streams!: RequestStreams;
   #watchers!: TopologyWatchers;
   /** Null where nobody can ask for them. */
   #metrics: NodeMetrics | null = null;
@@ -173,7 +172,6 @@ class NodeShell {
     };
     this.#runner = new CoreRunner(core, this.#directory.store, outputs, options.surroundings?.wall);
     this.#damage = new DamageService(this.#runner, this.#directory, this.#findings);
-    this.#streams = new RequestStreams(this.#runner);
     this.#peers = new PeerLinks({
       nodeId: options.id,
       overrides: options.peers ?? new Map(),
@@ -186,7 +184,7 @@ class NodeShell {
         options.id,
         () => this.#figures(),
         () => this.#storage(),
-        this.#streams.replies,
+        this.#runner.replies,
       );
       this.#findings.register(this.#metrics.registry, () => this.#damage.report());
     }
@@ -221,17 +219,20 @@ class NodeShell {
 
   async #recover(): Promise<void> {
     const runner = this.#runner;
-    await this.#directory.recover(runner.core.options, { listener: runner, schedule: runner.schedule });
+    await this.#directory.recover(runner.core.options, {
+      listener: runner.walListener,
+      schedule: runner.schedule,
+    });
     const { opened, store, topology } = this.#directory;
     const { wal, replicas, entries, lastLsn } = opened;
-    runner.attach({ wal, peers: this.#peers, streams: this.#streams });
+    runner.attachWal(wal);
     runner.run((core) => core.restore({ replicas, entries, store, lastLsn, topology }));
   }
 
   async #listen(): Promise<void> {
     const { options } = this;
-    const services = {
-      keyValue: this.#streams.service,
+    const services: Services = {
+      keyValue: { onStream: (peer, stream) => this.#runner.serve(peer, stream) },
       topology: this.#watchers.service,
       replication: this.#peers.service,
       admin: adminService(
@@ -340,8 +341,8 @@ class NodeShell {
       protocol: this.#protocolMax,
       walBytes: this.#directory.opened.wal.bytes(),
       clearing: this.#directory.store.clearing,
-      sessions: this.#streams.count,
-      peers: this.#peers.connected,
+      sessions: this.#runner.streams.size,
+      peers: this.#runner.peers.size,
       controllerAttached: this.#controllers?.attached ?? false,
     };
   }

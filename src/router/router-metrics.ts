@@ -2,7 +2,7 @@
  * Prometheus metrics of a router. Figures are read when somebody asks; nothing here runs per request.
  * INVARIANT: labels come from fixed sets (operations, codes, bounds, event names of our own) or are node ids (`target`).
  */
-import { boundedLabel, Counter, createRegistry, Gauge, type Registry } from '../common/metrics.ts';
+import { boundedLabel, createRegistry, expose, type Registry, type Row } from '../common/metrics.ts';
 import type { ServerStats } from '../wire/server/index.ts';
 import type { ControllerStatus, PlanStatus } from './controller/index.ts';
 import type { ProxyStats, RequestCounters } from './proxy/index.ts';
@@ -25,26 +25,13 @@ const EVENT_LABELS_MAX = 64;
 const MOVE_STATES = ['done', 'active', 'waiting'] as const;
 const RUNNING: ReadonlySet<string> = new Set(['running', 'aborting']);
 
-type Row = readonly [labels: Record<string, string>, value: number];
-
-/** Returns two ways to register what is read anew at every scrape: a counter if its name ends in `_total`, else a gauge. */
+/** Returns `expose` for a router's names, with labels and without. */
 function definitions(registry: Registry) {
-  function labelled(name: string, help: string, labelNames: string[], read: () => Row[]): void {
-    const Kind = name.endsWith('_total') ? Counter : Gauge;
-    new Kind({
-      name: PREFIX + name,
-      help,
-      labelNames,
-      registers: [registry],
-      collect() {
-        this.reset();
-        for (const [labels, value] of read()) this.inc(labels, value);
-      },
-    });
-  }
-  const single = (name: string, help: string, read: () => number): void =>
-    labelled(name, help, [], () => [[{}, read()]]);
-  return { labelled, single };
+  return {
+    labelled: (name: string, help: string, labelNames: string[], read: () => Row[]) =>
+      expose(registry, PREFIX + name, help, read, labelNames),
+    single: (name: string, help: string, read: () => number) => expose(registry, PREFIX + name, help, read),
+  };
 }
 
 function defineRequests(registry: Registry, sources: RouterSources, node: (id: string) => string): void {

@@ -17,7 +17,6 @@ import { ACK_DEFAULTS, type AckLevel, type NodeRecord, type Topology } from '../
 import { checkOwnAddresses, grpcConnector, parseAddress } from '../wire/dial/index.ts';
 import {
   type AdminHandler,
-  askHot,
   type Connector,
   type Hello,
   type HotReply,
@@ -45,6 +44,7 @@ import { createRouterMetrics } from './router-metrics.ts';
 import {
   AddressChecks,
   type AddressTrouble,
+  askHot,
   ClusterScrubs,
   ControllerShell,
   type NodeProtocol,

@@ -3,7 +3,7 @@
  * take like any other. Everything is asked again and again until it is done, since a leadership may end at any time.
  */
 import { randomBytes } from 'node:crypto';
-import { NO_BYTES } from '../common/bytes.ts';
+import { keyAfter, NO_BYTES } from '../common/bytes.ts';
 import { BATCH_OPERATIONS_MAX, CLIENT_ID_BYTES, MESSAGE_BYTES_TARGET } from '../common/limits.ts';
 import {
   type Command,
@@ -15,7 +15,7 @@ import {
   TABLE_EXPIRIES,
   TABLE_VALUES,
 } from '../node/core/index.ts';
-import { keyAfter, type Page, type PageRange } from '../node/store/index.ts';
+import type { Page, PageRange } from '../node/store/index.ts';
 import type { Led } from './overview.ts';
 
 const PAGE = { rowsMax: BATCH_OPERATIONS_MAX, bytesMax: 4 * MESSAGE_BYTES_TARGET };

@@ -85,9 +85,9 @@ export const CHAOS_MUTANTS: Readonly<Record<Guarantee, ChaosMutant>> = {
       name: 'a node answers only while it hears a router',
       edits: [
         {
-          in: 'NodeShell.recover',
-          property: 'streams',
-          to: '{ reply: (...all) => this.#controllers?.attached && $.reply(...all) }',
+          in: 'NodeShell.listen',
+          call: 'runner.serve',
+          to: 'this.#runner.serve(peer, { reply: (all) => this.#controllers?.attached && stream.reply(all) })',
         },
       ],
     },

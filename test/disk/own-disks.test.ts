@@ -4,7 +4,7 @@
  */
 import { afterEach, expect } from 'vitest';
 import { fullDiskFault, powerCutFaults } from '../../lab/chaos/faults/own-disks.ts';
-import { MemoryDisk, missingMemoryDisk, missingPowerDisk, PowerDisk } from '../../lab/chaos/os/mounts.ts';
+import { missingPowerDisk, missingTmpfsDisk, PowerDisk, TmpfsDisk } from '../../lab/chaos/os/mounts.ts';
 import { connect } from '../../src/client/index.ts';
 import { itIf, passThrough, underLoad } from '../support/faults.ts';
 import { keysOf } from '../support/load.ts';
@@ -57,10 +57,10 @@ itIf(
 );
 
 itIf(
-  missingMemoryDisk(),
+  missingTmpfsDisk(),
   'refuses writes on a full file system, reads on, and recovers by itself',
   async () => {
-    const { cluster, disks } = await startOn((path) => MemoryDisk.mount(path, 256 * MIB));
+    const { cluster, disks } = await startOn((path) => TmpfsDisk.mount(path, 256 * MIB));
     const client = connect(cluster.url, { requestTimeoutMs: 10_000 });
     try {
       const keys = Array.from({ length: PARTITIONS }, (_, at) => keysOf(at, PARTITIONS, 1, 'read')[0]!);

@@ -7,7 +7,7 @@ import { randomBytes } from 'node:crypto';
 import { rm, statfs, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, expect } from 'vitest';
-import { MemoryDisk, missingMemoryDisk } from '../../lab/chaos/os/mounts.ts';
+import { missingTmpfsDisk, TmpfsDisk } from '../../lab/chaos/os/mounts.ts';
 import { connect } from '../../src/client/index.ts';
 import { COPY_RESERVES, DISK_RESERVE_BYTES } from '../../src/common/limits.ts';
 import { itIf, underLoad } from '../support/faults.ts';
@@ -22,18 +22,18 @@ const VALUES = 160;
 const VALUE_BYTES = 64 * 1024;
 const MOVES_MS = 60_000;
 
-const open: MemoryDisk[] = [];
+const open: TmpfsDisk[] = [];
 // Before the cluster is stopped: its directory is removed then.
 afterEach(async () => {
   for (const disk of open.splice(0)) await disk.close();
 });
 
 itIf(
-  missingMemoryDisk(),
+  missingTmpfsDisk(),
   'a target that runs out of room rolls its copies back, says so, and gets them when there is room',
   async () => {
     const cluster = await prepareCluster({ partitions: PARTITIONS, spares: 1 });
-    const disk = await MemoryDisk.mount(cluster.spares[0]!.data, 1_024 * MIB);
+    const disk = await TmpfsDisk.mount(cluster.spares[0]!.data, 1_024 * MIB);
     open.push(disk);
     await cluster.start();
     await cluster.whenHealthy();

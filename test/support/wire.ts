@@ -1,4 +1,4 @@
-/** What the tests of src/common/wire share: identities, echoing services, waiting for a condition with a deadline. */
+/** What the tests of src/wire share: identities, echoing services, waiting for a condition with a deadline. */
 import type { RingkeepError } from '../../src/common/errors.ts';
 import { grpcConnector } from '../../src/wire/dial/connections.ts';
 import type {

@@ -4,7 +4,7 @@
  */
 import { RingkeepError } from '#src/common/errors.ts';
 import { type ClusterProcess, eventually } from '../cluster/index.ts';
-import { type MemoryDisk, missingMemoryDisk, missingPowerDisk, PowerDisk } from '../os/index.ts';
+import { missingPowerDisk, missingTmpfsDisk, PowerDisk, type TmpfsDisk } from '../os/index.ts';
 import { type ActiveFault, type FaultDriver, pickNode } from './fault.ts';
 
 const CONFIRM_MS = 20_000;
@@ -16,7 +16,7 @@ function diskOf<T>(disks: ReadonlyMap<string, T>, { name }: ClusterProcess): T {
 }
 
 /** Returns the fault of a file system that is full, for nodes whose data directories are in memory. */
-export function fullDiskFault(disks: ReadonlyMap<string, MemoryDisk>): FaultDriver {
+export function fullDiskFault(disks: ReadonlyMap<string, TmpfsDisk>): FaultDriver {
   const inject: FaultDriver['inject'] = async (context): Promise<ActiveFault> => {
     const node = await pickNode(context);
     const disk = diskOf(disks, node);
@@ -43,7 +43,7 @@ export function fullDiskFault(disks: ReadonlyMap<string, MemoryDisk>): FaultDriv
     family: 'disk',
     group: 'space',
     text,
-    missing: missingMemoryDisk,
+    missing: missingTmpfsDisk,
     inject,
   };
 }

@@ -32,12 +32,12 @@ async function unmount(path: string): Promise<void> {
 }
 
 /** Why there can be no file system in memory; null: there can. */
-export function missingMemoryDisk(): string | null {
+export function missingTmpfsDisk(): string | null {
   return missingRoot() ?? missingPrograms('mount', 'umount');
 }
 
 /** A file system in memory, of so many bytes. */
-export class MemoryDisk {
+export class TmpfsDisk {
   readonly path: string;
 
   private constructor(path: string) {
@@ -45,10 +45,10 @@ export class MemoryDisk {
   }
 
   /** Mounts it on `path`, which is made. Rejects with RingkeepError NOT_READY. */
-  static async mount(path: string, bytes: number): Promise<MemoryDisk> {
+  static async mount(path: string, bytes: number): Promise<TmpfsDisk> {
     await mkdir(path, { recursive: true });
     await runProgram('mount', ['-t', 'tmpfs', '-o', `size=${bytes},mode=0700`, 'ringkeep', path]);
-    return new MemoryDisk(path);
+    return new TmpfsDisk(path);
   }
 
   /** Takes all of the space that is left. Returns how much that was, bytes. */

@@ -3,7 +3,7 @@
  *
  *   {"key":K,"value":V,"version":7,"$ringkeep":{"format":2,"codec":4,"expiresAt":MS,"bytes":"BASE64","crc":N,"rows":N}}
  *
- * `codec` is the tag of client/codec.ts. `bytes` is the stored value, where V does not give it to the bit; for msgpack always, which can
+ * `codec` is the tag of client/calls/codec.ts. `bytes` is the stored value, where V does not give it to the bit; for msgpack always, which can
  * write a value in several ways. The last row has `rows`, the number of all: a line of its own would break scripts that read rows.
  * INVARIANT: every stored row can be written, also one that its codec cannot decode, and is read back as the same bytes.
  */

@@ -33,7 +33,7 @@ import {
 } from '../../common/disk/node-disk.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { PARTITIONS_DEFAULT, REPLICATION_FACTOR_DEFAULT } from '../../common/limits.ts';
-import { invalid, parseJson, replaceFile, unlessAbsent } from '../shared/index.ts';
+import { invalid, replaceFile, unlessAbsent } from '../shared/index.ts';
 import { emptiedOf, emptiedText, isGone, lossOf, withoutShapeText } from './deleted.ts';
 import { commandFor, findCluster, LOG_FILE, LOGS_NAME, SHAPE_NAME } from './place.ts';
 import { ANY_ADDRESS } from './supervised.ts';
@@ -112,8 +112,12 @@ function isCount(value: unknown): value is number {
 
 function parse(text: string, path: string): Saved {
   const advice = 'delete this file, and `ringkeep up` tells what belongs into it';
-  const saved = parseJson(text) as Partial<Saved> | null | undefined;
-  if (saved === undefined) throw new RingkeepError('DAMAGED', `${path} cannot be parsed; ${advice}`);
+  let saved: Partial<Saved> | null;
+  try {
+    saved = JSON.parse(text);
+  } catch (cause) {
+    throw new RingkeepError('DAMAGED', `${path} cannot be parsed; ${advice}`, 'not_applied', { cause });
+  }
   const { format, formed = true, nodes, replicationFactor, partitions, addresses = {} } = saved ?? {};
   if (isCount(format) && format > FORMAT) {
     throw new RingkeepError('FORMAT_TOO_NEW', `${path} has format ${format}, this build knows ${FORMAT}`);

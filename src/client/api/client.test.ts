@@ -39,6 +39,14 @@ describe('client', () => {
     expect(await db.getEntry('user:1')).toBeUndefined();
   });
 
+  it('does not send calls for many keys through methods that an application has wrapped', async () => {
+    const { db } = setUp();
+    const put = db.put.bind(db);
+    db.put = (key, value) => put(`tenant:${key}`, value);
+    await db.putMany([['tenant:a', 1]]);
+    expect(await db.get('tenant:a')).toBe(1);
+  });
+
   it('connects only when it is first used', async () => {
     const { db, router } = setUp();
     await new Promise((resolve) => setImmediate(resolve));

@@ -11,10 +11,6 @@ import {
   checkAck,
   checkKeyspaceName,
   checkNames,
-  type Entry,
-  type Key,
-  type LivingOptions,
-  type ReadOptions,
   type ScanPage,
   Session,
   timeoutOf,
@@ -26,43 +22,15 @@ import {
   leaseClockAt,
   NearCache,
   type PageOptions,
-  type ReadView,
-  type ScannedEntry,
-  type ScanOptions,
   scanPages,
-  type UpdateResult,
-  type Watch,
-  type WatchOptions,
   WatchSlots,
 } from '../features/index.ts';
 import { type AdminTransport, ClientAdmin } from './admin.ts';
 import { type ConnectOptions, checkCodec, type ResolvedOptions, resolveOptions } from './connect-options.ts';
-import { type CachedContext, Keyspace, type KeyspaceOptions } from './keyspace.ts';
+import { type CachedContext, DefaultKeyspace, Keyspace, type KeyspaceOptions } from './keyspace.ts';
 
 /** Names of the options of a keyspace. */
 const KEYSPACE_NAMES: ReadonlySet<string> = new Set(['codec', 'ack', 'cache']);
-
-// The calls of the default keyspace, which has no type of values: those that return a value are told it.
-export interface RingkeepClient extends Omit<Keyspace, 'name' | 'cacheFigures' | 'context'> {
-  /** Reads a value of the default keyspace; see {@link Keyspace.get}. */
-  get<T = unknown>(key: Key, options?: ReadOptions): Promise<T | undefined>;
-  /** Reads a value with its version; see {@link Keyspace.getEntry}. */
-  getEntry<T = unknown>(key: Key, options?: ReadOptions): Promise<Entry<T> | undefined>;
-  /** Changes a value of the default keyspace that depends on what is there; see {@link Keyspace.update}. */
-  update<T = unknown>(
-    key: Key,
-    compute: (current: T | undefined) => T | undefined | Promise<T | undefined>,
-    options?: LivingOptions,
-  ): Promise<UpdateResult<T>>;
-  /** Reads many keys of the default keyspace; see {@link Keyspace.getMany}. */
-  getMany<T = unknown>(keys: Iterable<Key>, options?: ReadOptions): Promise<(T | undefined)[]>;
-  /** Scans the default keyspace; see {@link Keyspace.scan}. */
-  scan<T = unknown>(prefix?: Key, options?: ScanOptions): AsyncGenerator<ScannedEntry<T>, void, undefined>;
-  /** Opens a read view of the default keyspace; see {@link Keyspace.view}. */
-  view<T = unknown>(key: Key): Promise<ReadView<T>>;
-  /** Watches the default keyspace; see {@link Keyspace.watch}. */
-  watch<T = unknown>(prefix?: Key, options?: WatchOptions): Watch<T>;
-}
 
 /**
  * A client of one cluster, with all calls of a {@link Keyspace} for the default one. Safe to share by everything in a process; it connects when it is first used.
@@ -75,31 +43,22 @@ export interface RingkeepClient extends Omit<Keyspace, 'name' | 'cacheFigures' |
  *   await db.close();
  * }
  */
-// biome-ignore lint/suspicious/noUnsafeDeclarationMerging: the static block gives it these methods
-export class RingkeepClient {
-  static {
-    // The very methods of a keyspace, on the client's own `context`.
-    for (const [name, member] of Object.entries(Object.getOwnPropertyDescriptors(Keyspace.prototype))) {
-      if (name !== 'constructor' && 'value' in member)
-        Object.defineProperty(RingkeepClient.prototype, name, member);
-    }
-  }
-
-  /** @internal That of the default keyspace. */
-  declare readonly context: CachedContext;
+export class RingkeepClient extends DefaultKeyspace {
   readonly #runner: OperationRunner;
   readonly #reporter: ClientReporter;
-  readonly #ending = new AbortController();
+  readonly #ending: AbortController;
   readonly #caches = new Map<string, NearCache>();
   /** Questions about the cluster itself. */
   readonly admin: ClientAdmin;
   /** What all calls that name no session have seen. */
-  readonly defaultSession = new Session();
+  readonly defaultSession: Session;
 
   /** @internal Use `connect`. */
   constructor(options: ResolvedOptions, transport: Transport, admin: AdminTransport) {
     const clientId = randomBytes(CLIENT_ID_BYTES);
-    setMaxListeners(0, this.#ending.signal);
+    const ending = new AbortController();
+    const session = new Session();
+    setMaxListeners(0, ending.signal);
     const { endpoints, codec, ack, requestTimeoutMs } = options;
     const reporter = new ClientReporter(options.logger);
     const recorder = options.recorder === undefined ? null : new HistoryRecorder(clientId, options.recorder);
@@ -117,17 +76,18 @@ export class RingkeepClient {
       codec,
       ack,
       requestTimeoutMs,
-      session: this.defaultSession,
+      session,
       runner,
       cluster: runner.cluster,
       recorder,
       clock: () => leaseClockAt(endpoints),
-      ending: this.#ending.signal,
+      ending: ending.signal,
       watchSlots: new WatchSlots(),
       cache: null,
     };
-    // Not enumerable: who logs a client is not shown its insides.
-    Object.defineProperty(this, 'context', { value: context, configurable: true });
+    super(context);
+    this.#ending = ending;
+    this.defaultSession = session;
     this.#reporter = reporter;
     this.#runner = runner;
     this.admin = new ClientAdmin({ transport: admin, runner, endpoints, requestTimeoutMs });

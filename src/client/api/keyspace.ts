@@ -1,7 +1,6 @@
 /**
  * The calls on one keyspace, and what each of them promises. A call on one key becomes a spec (calls/specs.ts), which the runner sees to its end
  * (engine/runner.ts); the others are features.
- * INVARIANT: methods use `this.context` and each other, and nothing private: they are those of the client as well (client.ts).
  */
 
 import { assert, RingkeepError } from '../../common/errors.ts';
@@ -169,7 +168,7 @@ export class Keyspace<T = unknown> {
    * await db.put('session:1', { user: 1 }, { ttlMs: 30 * 60_000 });
    */
   put(key: Key, value: T, options: PutOptions = NO_OPTIONS): Promise<Receipt> {
-    return write(this.context, (defaults) =>
+    return write(this.#context, (defaults) =>
       putSpec(defaults, key, encodeValue(defaults.codec, value), CODEC_TAGS[defaults.codec], options),
     );
   }
@@ -182,7 +181,7 @@ export class Keyspace<T = unknown> {
    * const user = await db.get('user:1');
    */
   get(key: Key, options: ReadOptions = NO_OPTIONS): Promise<T | undefined> {
-    return read(this.context, asValue<T>, key, options);
+    return read(this.#context, asValue<T>, key, options);
   }
 
   /**
@@ -193,7 +192,7 @@ export class Keyspace<T = unknown> {
    * if (entry !== undefined) console.log(entry.version, entry.value);
    */
   getEntry(key: Key, options: ReadOptions = NO_OPTIONS): Promise<Entry<T> | undefined> {
-    return read(this.context, asEntry<T>, key, options);
+    return read(this.#context, asEntry<T>, key, options);
   }
 
   /**
@@ -203,7 +202,7 @@ export class Keyspace<T = unknown> {
    * await db.delete('user:1');
    */
   delete(key: Key, options: ConditionalOptions = NO_OPTIONS): Promise<Receipt> {
-    return write(this.context, (defaults) => writeSpec(defaults, 'delete', key, options));
+    return write(this.#context, (defaults) => writeSpec(defaults, 'delete', key, options));
   }
 
   /**
@@ -214,7 +213,7 @@ export class Keyspace<T = unknown> {
    * await db.expire('session:1', 30 * 60_000);
    */
   expire(key: Key, ttlMs: number, options: TouchOptions = NO_OPTIONS): Promise<Receipt> {
-    return write(this.context, (defaults) =>
+    return write(this.#context, (defaults) =>
       writeSpec(defaults, 'touch', key, options, { ttlMs: checkTtl(ttlMs) }),
     );
   }
@@ -226,7 +225,7 @@ export class Keyspace<T = unknown> {
    * await db.persist('session:1');
    */
   persist(key: Key, options: TouchOptions = NO_OPTIONS): Promise<Receipt> {
-    return write(this.context, (defaults) => writeSpec(defaults, 'touch', key, options));
+    return write(this.#context, (defaults) => writeSpec(defaults, 'touch', key, options));
   }
 
   /**
@@ -245,7 +244,7 @@ export class Keyspace<T = unknown> {
     compute: (current: T | undefined) => T | undefined | Promise<T | undefined>,
     options: LivingOptions = NO_OPTIONS,
   ): Promise<UpdateResult<T>> {
-    return runUpdate(this.context, this, key, compute, options);
+    return runUpdate(this.#context, this, key, compute, options);
   }
 
   /**
@@ -256,7 +255,7 @@ export class Keyspace<T = unknown> {
    * const [ada, alan] = await db.getMany(['user:1', 'user:2']);
    */
   getMany(keys: Iterable<Key>, options: ReadOptions = NO_OPTIONS): Promise<(T | undefined)[]> {
-    return getMany(this.context, keys, options, this.get.bind(this));
+    return getMany(this.#context, keys, options, this.get.bind(this));
   }
 
   /**
@@ -269,7 +268,7 @@ export class Keyspace<T = unknown> {
    * const failed = results.filter((result) => !result.ok);
    */
   putMany(entries: Iterable<readonly [Key, T]>, options: LivingOptions = NO_OPTIONS): Promise<PutResult[]> {
-    return putMany(this.context, entries, options, this.put.bind(this));
+    return putMany(this.#context, entries, options, this.put.bind(this));
   }
 
   /**
@@ -281,7 +280,7 @@ export class Keyspace<T = unknown> {
    * const failed = results.filter((result) => !result.ok);
    */
   deleteMany(keys: Iterable<Key>, options: WriteOptions = NO_OPTIONS): Promise<PutResult[]> {
-    return deleteMany(this.context, keys, options, this.delete.bind(this));
+    return deleteMany(this.#context, keys, options, this.delete.bind(this));
   }
 
   /**
@@ -294,7 +293,7 @@ export class Keyspace<T = unknown> {
    * const deleted = await db.clear('draft:');
    */
   clear(prefix: Key, options: WriteOptions = NO_OPTIONS): Promise<number> {
-    return clearPrefix(this.context, prefix, options, this.delete.bind(this));
+    return clearPrefix(this.#context, prefix, options, this.delete.bind(this));
   }
 
   /**
@@ -314,7 +313,7 @@ export class Keyspace<T = unknown> {
     delta: number | bigint = 1,
     options: IncrementOptions = NO_OPTIONS,
   ): Promise<CounterReceipt> {
-    return write(this.context, (defaults) => {
+    return write(this.#context, (defaults) => {
       const what = { delta: checkDelta(delta), ttlMs: checkTtl(options.ttlMs) };
       return writeSpec(defaults, 'increment', key, options, what) as OperationSpec<CounterReceipt>;
     });
@@ -330,7 +329,7 @@ export class Keyspace<T = unknown> {
    * await db.add('visits');
    */
   add(key: Key, delta: number | bigint = 1, options: AddOptions = NO_OPTIONS): Promise<Receipt> {
-    return write(this.context, (defaults) => {
+    return write(this.#context, (defaults) => {
       const what = { delta: checkDelta(delta), ttlMs: checkTtl(options.ttlMs), unread: true };
       return writeSpec(defaults, 'increment', key, options, what);
     });
@@ -353,7 +352,7 @@ export class Keyspace<T = unknown> {
    * ]);
    */
   batch(operations: Iterable<BatchOperation<T>>, options: FencedOptions = NO_OPTIONS): Promise<BatchReceipt> {
-    return write(this.context, (defaults) => batchSpec(defaults, operations, options));
+    return write(this.#context, (defaults) => batchSpec(defaults, operations, options));
   }
 
   /**
@@ -370,8 +369,8 @@ export class Keyspace<T = unknown> {
    * for await (const { key, value } of db.scan('user:', { limit: 100 })) console.log(key, value);
    */
   scan(prefix: Key = '', options: ScanOptions = {}): AsyncGenerator<ScannedEntry<T>, void, undefined> {
-    const query = scanQuery(this.context, rangeOf(prefix, options), 'SCAN_ROWS', options);
-    return scanned(this.context, query, entryOf<T>);
+    const query = scanQuery(this.#context, rangeOf(prefix, options), 'SCAN_ROWS', options);
+    return scanned(this.#context, query, entryOf<T>);
   }
 
   /**
@@ -381,8 +380,8 @@ export class Keyspace<T = unknown> {
    * for await (const { key, version } of db.keys('user:')) console.log(key, version);
    */
   keys(prefix: Key = '', options: ScanOptions = {}): AsyncGenerator<ScannedKey, void, undefined> {
-    const query = scanQuery(this.context, rangeOf(prefix, options), 'SCAN_KEYS', options);
-    return scanned(this.context, query, keyOf);
+    const query = scanQuery(this.#context, rangeOf(prefix, options), 'SCAN_KEYS', options);
+    return scanned(this.#context, query, keyOf);
   }
 
   /**
@@ -393,7 +392,7 @@ export class Keyspace<T = unknown> {
    * const users = await db.count('user:');
    */
   count(prefix: Key = '', options: CountOptions = {}): Promise<number> {
-    return countRows(this.context, prefix, options);
+    return countRows(this.#context, prefix, options);
   }
 
   /**
@@ -409,7 +408,7 @@ export class Keyspace<T = unknown> {
    * }
    */
   async view(key: Key): Promise<ReadView<T>> {
-    return ReadView.open<T>(this.context, key);
+    return ReadView.open<T>(this.#context, key);
   }
 
   /**
@@ -423,7 +422,7 @@ export class Keyspace<T = unknown> {
    * for await (const { type, key, value } of changes) console.log(type, key, value);
    */
   watch(prefix: Key = '', options: WatchOptions = {}): Watch<T> {
-    return new Watch<T>(this.context, prefix, options);
+    return new Watch<T>(this.#context, prefix, options);
   }
 
   /**
@@ -438,7 +437,7 @@ export class Keyspace<T = unknown> {
    * await lease.release();
    */
   lease(key: Key, value: T, options: LeaseOptions = NO_OPTIONS): Promise<Lease> {
-    return takeLease(this.context, key, value, options);
+    return takeLease(this.#context, key, value, options);
   }
 
   /**
@@ -459,7 +458,7 @@ export class Keyspace<T = unknown> {
    * }
    */
   lock(name: Key, options: LeaseOptions = NO_OPTIONS): Promise<Lock> {
-    return takeLock(this.context, name, options);
+    return takeLock(this.#context, name, options);
   }
 
   /**
@@ -470,7 +469,7 @@ export class Keyspace<T = unknown> {
    * await lock?.release();
    */
   tryLock(name: Key, options: LeaseOptions = NO_OPTIONS): Promise<Lock | null> {
-    return tryLock(this.context, name, options);
+    return tryLock(this.#context, name, options);
   }
 
   /**
@@ -479,9 +478,151 @@ export class Keyspace<T = unknown> {
    * @internal For `ringkeep import`.
    */
   putEncoded(key: Key, value: Uint8Array, codec: number, options: PutOptions = NO_OPTIONS): Promise<Receipt> {
-    return write(this.context, (defaults) => {
+    return write(this.#context, (defaults) => {
       if (!isIntegerIn(codec, 0, CODEC_TAG_MAX)) throw invalid(`codec tags are from 0 to ${CODEC_TAG_MAX}`);
       return putSpec(defaults, key, detached(value), codec, options);
     });
+  }
+}
+
+/**
+ * The same calls as a client has them. They go to a keyspace of its own, so that an application which wraps `db.put` does not change `db.putMany`.
+ *
+ * @hidden
+ */
+export class DefaultKeyspace {
+  readonly #default: Keyspace;
+
+  /** @internal */
+  constructor(context: CachedContext) {
+    this.#default = new Keyspace(context);
+  }
+
+  /** @internal */
+  get context(): CachedContext {
+    return this.#default.context;
+  }
+
+  /** Writes a value in the default keyspace; see {@link Keyspace.put}. */
+  put(key: Key, value: unknown, options?: PutOptions): Promise<Receipt> {
+    return this.#default.put(key, value, options);
+  }
+
+  /** Reads a value of the default keyspace; see {@link Keyspace.get}. */
+  get<T = unknown>(key: Key, options?: ReadOptions): Promise<T | undefined> {
+    return this.#default.get(key, options) as Promise<T | undefined>;
+  }
+
+  /** Reads a value with its version; see {@link Keyspace.getEntry}. */
+  getEntry<T = unknown>(key: Key, options?: ReadOptions): Promise<Entry<T> | undefined> {
+    return this.#default.getEntry(key, options) as Promise<Entry<T> | undefined>;
+  }
+
+  /** Deletes a key of the default keyspace; see {@link Keyspace.delete}. */
+  delete(key: Key, options?: ConditionalOptions): Promise<Receipt> {
+    return this.#default.delete(key, options);
+  }
+
+  /** Changes a value of the default keyspace that depends on what is there; see {@link Keyspace.update}. */
+  update<T = unknown>(
+    key: Key,
+    compute: (current: T | undefined) => T | undefined | Promise<T | undefined>,
+    options?: LivingOptions,
+  ): Promise<UpdateResult<T>> {
+    return (this.#default as Keyspace<T>).update(key, compute, options);
+  }
+
+  /** Lets a value of the default keyspace go after a time; see {@link Keyspace.expire}. */
+  expire(key: Key, ttlMs: number, options?: TouchOptions): Promise<Receipt> {
+    return this.#default.expire(key, ttlMs, options);
+  }
+
+  /** Lets a value of the default keyspace stay; see {@link Keyspace.persist}. */
+  persist(key: Key, options?: TouchOptions): Promise<Receipt> {
+    return this.#default.persist(key, options);
+  }
+
+  /** Reads many keys of the default keyspace; see {@link Keyspace.getMany}. */
+  getMany<T = unknown>(keys: Iterable<Key>, options?: ReadOptions): Promise<(T | undefined)[]> {
+    return this.#default.getMany(keys, options) as Promise<(T | undefined)[]>;
+  }
+
+  /** Writes many entries of the default keyspace, with a result for each; see {@link Keyspace.putMany}. */
+  putMany(entries: Iterable<readonly [Key, unknown]>, options?: LivingOptions): Promise<PutResult[]> {
+    return this.#default.putMany(entries, options);
+  }
+
+  /** Deletes many keys of the default keyspace, with a result for each; see {@link Keyspace.deleteMany}. */
+  deleteMany(keys: Iterable<Key>, options?: WriteOptions): Promise<PutResult[]> {
+    return this.#default.deleteMany(keys, options);
+  }
+
+  /** Deletes the keys of the default keyspace that begin with `prefix`; see {@link Keyspace.clear}. */
+  clear(prefix: Key, options?: WriteOptions): Promise<number> {
+    return this.#default.clear(prefix, options);
+  }
+
+  /** Writes several keys of the default keyspace at once; see {@link Keyspace.batch}. */
+  batch(operations: Iterable<BatchOperation>, options?: FencedOptions): Promise<BatchReceipt> {
+    return this.#default.batch(operations, options);
+  }
+
+  /** Adds to a counter of the default keyspace; see {@link Keyspace.increment}. */
+  increment(key: Key, delta?: number | bigint, options?: IncrementOptions): Promise<CounterReceipt> {
+    return this.#default.increment(key, delta, options);
+  }
+
+  /** Adds to a counter of the default keyspace without asking for its value; see {@link Keyspace.add}. */
+  add(key: Key, delta?: number | bigint, options?: AddOptions): Promise<Receipt> {
+    return this.#default.add(key, delta, options);
+  }
+
+  /** Scans the default keyspace; see {@link Keyspace.scan}. */
+  scan<T = unknown>(prefix?: Key, options?: ScanOptions): AsyncGenerator<ScannedEntry<T>, void, undefined> {
+    return (this.#default as Keyspace<T>).scan(prefix, options);
+  }
+
+  /** Scans the keys of the default keyspace; see {@link Keyspace.keys}. */
+  keys(prefix?: Key, options?: ScanOptions): AsyncGenerator<ScannedKey, void, undefined> {
+    return this.#default.keys(prefix, options);
+  }
+
+  /** Counts keys of the default keyspace; see {@link Keyspace.count}. */
+  count(prefix?: Key, options?: CountOptions): Promise<number> {
+    return this.#default.count(prefix, options);
+  }
+
+  /** Opens a read view of the default keyspace; see {@link Keyspace.view}. */
+  view<T = unknown>(key: Key): Promise<ReadView<T>> {
+    return (this.#default as Keyspace<T>).view(key);
+  }
+
+  /** Watches the default keyspace; see {@link Keyspace.watch}. */
+  watch<T = unknown>(prefix?: Key, options?: WatchOptions): Watch<T> {
+    return (this.#default as Keyspace<T>).watch(prefix, options);
+  }
+
+  /** Puts `value` in the default keyspace, which stays as long as it is renewed; see {@link Keyspace.lease}. */
+  lease(key: Key, value: unknown, options?: LeaseOptions): Promise<Lease> {
+    return this.#default.lease(key, value, options);
+  }
+
+  /** Takes a lock of the default keyspace; see {@link Keyspace.lock}. */
+  lock(name: Key, options?: LeaseOptions): Promise<Lock> {
+    return this.#default.lock(name, options);
+  }
+
+  /** Takes a lock of the default keyspace unless somebody has it; see {@link Keyspace.tryLock}. */
+  tryLock(name: Key, options?: LeaseOptions): Promise<Lock | null> {
+    return this.#default.tryLock(name, options);
+  }
+
+  /**
+   * Writes bytes under the tag of their codec into the default keyspace; see {@link Keyspace.putEncoded}.
+   *
+   * @internal For `ringkeep put` and `ringkeep import`.
+   */
+  putEncoded(key: Key, value: Uint8Array, codec: number, options?: PutOptions): Promise<Receipt> {
+    return this.#default.putEncoded(key, value, codec, options);
   }
 }

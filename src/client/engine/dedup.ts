@@ -129,12 +129,17 @@ export class PartitionSequences {
   }
 }
 
+/**
+ * Where an operation is: `parked` waits for its turn, a route or for `wakeAt`, `window` for a sequence, `queued` for
+ * credit on a lane, `sent` for its answer.
+ */
+export type OperationState = 'parked' | 'window' | 'queued' | 'sent' | 'ended';
+
 /** What the windows know of a write. */
 export interface SequencedWrite extends DedupPin {
   readonly spec: { readonly ack: AckName; readonly keyspace: string };
   readonly partition: number;
-  /** `window` while it waits for a sequence. */
-  state: string;
+  state: OperationState;
   waitsForAll: boolean;
   sequences: PartitionSequences | null;
   attempt: number;

@@ -14,15 +14,9 @@ import {
   type WatchOperation,
 } from '../../wire/protocol/index.ts';
 import { type Answered, detached, type OperationSpec, type ScanRow } from '../calls/index.ts';
-import type { PartitionSequences, SequencedWrite } from './dedup.ts';
+import type { OperationState, PartitionSequences, SequencedWrite } from './dedup.ts';
 import type { RetryOptions } from './retry-policy.ts';
 import type { Trace } from './tracing.ts';
-
-/**
- * Where an operation is: `parked` waits for its turn, a route or for `wakeAt`, `window` for a sequence, `queued` for
- * credit on a lane, `sent` for its answer.
- */
-export type OperationState = 'parked' | 'window' | 'queued' | 'sent' | 'ended';
 
 /** An operation in progress. */
 export class Operation implements SequencedWrite, Answered {

@@ -1,7 +1,7 @@
 /** What a node has found damaged since its process began: one line in the log for each, a count by kind, and the newest for its status. */
 import { DAMAGE_KINDS, type DamageReport, type Finding } from '../../common/damage.ts';
 import type { Log } from '../../common/log.ts';
-import { expose, type Registry } from '../../common/metrics.ts';
+import { byLabel, expose, type Registry } from '../../common/metrics.ts';
 
 const KEPT_MAX = 32;
 
@@ -25,12 +25,14 @@ export class Findings {
   /** Adds the metrics of damage to a registry. */
   register(registry: Registry, report: () => DamageReport): void {
     const found = 'Damaged files and replicas that were found, by kind.';
-    expose(registry, 'ringkeep_node_damage_found_total', found, () => this.#counts, ['kind']);
+    expose(registry, 'ringkeep_node_damage_found_total', found, () => byLabel('kind', this.#counts), [
+      'kind',
+    ]);
     const left = 'What is left of damage: replicas being replaced, ranges of lost keys, stores set aside.';
     const counts = () => {
       const { mending, lost, setAside } = report();
       return Object.entries({ mending: mending.length, lost: lost.length, set_aside: setAside.length });
     };
-    expose(registry, 'ringkeep_node_damage_open', left, counts, ['state']);
+    expose(registry, 'ringkeep_node_damage_open', left, () => byLabel('state', counts()), ['state']);
   }
 }

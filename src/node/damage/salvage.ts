@@ -5,7 +5,7 @@
  * INVARIANT: the new applied mark is the first write, so that a start after a crash in here finds the store ahead of the log, and
  * names all keys.
  */
-import { NO_BYTES } from '../../common/bytes.ts';
+import { keyAfter, NO_BYTES } from '../../common/bytes.ts';
 import {
   behindApplied,
   blankState,
@@ -34,14 +34,7 @@ import {
   TABLE_VALUES,
   verifyRow,
 } from '../core/index.ts';
-import {
-  keyAfter,
-  type NodeStore,
-  overlap,
-  type RowRange,
-  type StoreRow,
-  type StoreWrite,
-} from '../store/index.ts';
+import { type NodeStore, overlap, type RowRange, type StoreRow, type StoreWrite } from '../store/index.ts';
 import type { RecoveredReplica, ReplicaMeta, WalEntry } from '../wal/index.ts';
 import { Doubts } from './doubts.ts';
 import { redo, write } from './redo.ts';

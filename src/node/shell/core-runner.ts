@@ -1,25 +1,29 @@
 /**
- * Runs the node core on real time: feeds it events, carries its effects out in their order, once per event-loop turn,
- * so that everything that arrives in one turn shares WAL groups and messages. It takes no decisions.
+ * Runs the node core on real time: feeds it what streams, the WAL and the store report, and carries its effects out to them
+ * in their order, once per event-loop turn, so that everything that arrives in one turn shares WAL groups and messages. It takes no decisions.
  * INVARIANT: an exception out of the core or the WAL ends the node (`fail`): a broken invariant is never run past.
  */
 import { performance } from 'node:perf_hooks';
+import { NO_BYTES } from '../../common/bytes.ts';
 import { assert, FailStop } from '../../common/errors.ts';
 import { TICK_MS } from '../../common/limits.ts';
 import type { Topology } from '../../common/topology.ts';
-import type { PeerMessage, ReplicaReport, Reply, SealReply } from '../../wire/protocol/index.ts';
+import type {
+  EndSink,
+  Peer,
+  PeerMessage,
+  PeerPush,
+  ReplicaReport,
+  Reply,
+  ReplyStream,
+  RequestSink,
+  SealReply,
+} from '../../wire/protocol/index.ts';
 import type { CoreEvent, Effects, NodeCore, StoreEffect } from '../core/index.ts';
 import type { Store } from '../store/index.ts';
 import type { Wal, WalListener } from '../wal/index.ts';
 
-/** What takes records, messages and replies. Each feeds the runner as well, so they are made after it. */
-export interface RunnerPorts {
-  readonly wal: Wal;
-  readonly peers: { send(node: string, messages: PeerMessage[]): void };
-  readonly streams: { reply(connection: number, replies: Reply[]): void };
-}
-
-/** Where the other effects go. */
+/** Where the effects go that are not for the WAL, the store or a stream. */
 export interface RunnerOutputs {
   sendController(part: { sealReplies?: SealReply[]; reports?: ReplicaReport[] }): void;
   topologyChanged(change: Topology): void;
@@ -29,13 +33,20 @@ export interface RunnerOutputs {
 }
 
 /** Runs one node core on real time. */
-export class CoreRunner implements WalListener {
+export class CoreRunner {
   readonly core: NodeCore;
+  /** Of clients and routers. The core knows them by these numbers alone. */
+  readonly streams = new Map<number, ReplyStream>();
+  /** The streams of the nodes that have subscribed here. What cannot be sent is dropped; the core sends again what matters. */
+  readonly peers = new Map<string, PeerPush>();
+  /** How many replies were given, by result or error code. */
+  readonly replies = new Map<string, number>();
   readonly #store: Store;
   readonly #outputs: RunnerOutputs;
   readonly #wall: () => number;
   readonly #timers = new Set<NodeJS.Timeout>();
-  #ports: RunnerPorts | null = null;
+  #wal: Wal | null = null;
+  #nextStream = 1;
   #isWalFull = false;
   #isSpaceLow = false;
   #scheduled = false;
@@ -50,8 +61,8 @@ export class CoreRunner implements WalListener {
   }
 
   /** Called once, when the WAL is recovered and before the core is restored. */
-  attach(ports: RunnerPorts): void {
-    this.#ports = ports;
+  attachWal(wal: Wal): void {
+    this.#wal = wal;
   }
 
   /** Feeds one event to the core; its effects are carried out at the end of this event-loop turn. */
@@ -76,24 +87,61 @@ export class CoreRunner implements WalListener {
     this.run((core) => core.tick(lateMs));
   }
 
-  durable(lsn: number): void {
-    // Records from before are those that mend the log, not the core's.
-    if (this.#ports !== null) this.run((core) => core.durable(lsn));
+  /** Serves the stream of a client or a router. */
+  serve({ hello }: Peer, stream: ReplyStream): RequestSink {
+    const number = this.#nextStream++;
+    const clientId = hello.role === 'router' ? NO_BYTES : hello.clientId;
+    this.streams.set(number, stream);
+    return {
+      onRequests: (requests) =>
+        this.run((core) => {
+          for (const request of requests) core.request(number, request, clientId);
+        }),
+      onCancels: (ids) =>
+        this.run((core) => {
+          for (const id of ids) core.cancel(number, id);
+        }),
+      onCredits: () => {},
+      onEnd: () => {
+        this.streams.delete(number);
+        this.run((core) => core.connectionClosed(number));
+      },
+    };
   }
 
-  full(isFull: boolean): void {
-    this.#isWalFull = isFull;
-    this.spaceLow(this.#isSpaceLow);
+  /** Sends what the core has for a node on this stream from now on. */
+  sendTo(node: string, push: PeerPush): EndSink {
+    this.peers.get(node)?.close();
+    this.peers.set(node, push);
+    this.run((core) => core.peerConnected(node));
+    return {
+      onEnd: () => {
+        if (this.peers.get(node) === push) this.peers.delete(node);
+      },
+    };
   }
+
+  /** Returns what feeds the core with the messages of a node. */
+  receiveFrom(node: string): (messages: PeerMessage[]) => void {
+    return (messages) => this.run((core) => core.peerMessages(node, messages));
+  }
+
+  readonly walListener: WalListener = {
+    durable: (lsn) => {
+      // Records from before are those that mend the log, not the core's.
+      if (this.#wal !== null) this.run((core) => core.durable(lsn));
+    },
+    full: (isFull) => {
+      this.#isWalFull = isFull;
+      this.spaceLow(this.#isSpaceLow);
+    },
+    failed: (error) => this.fail(new FailStop('the WAL cannot be made durable', error)),
+  };
 
   /** Tells the core whether its disk counts as full: for this, or since the WAL finds no room. */
   spaceLow(isLow: boolean): void {
     this.#isSpaceLow = isLow;
     this.run((core) => core.diskFullChanged(this.#isWalFull || isLow));
-  }
-
-  failed(error: Error): void {
-    this.fail(new FailStop('the WAL cannot be made durable', error));
   }
 
   /** The WAL's timers. They run after `stop` too, since the WAL is closed later. */
@@ -132,9 +180,9 @@ export class CoreRunner implements WalListener {
   }
 
   #perform(effects: Effects): void {
-    const wal = this.#ports?.wal;
+    const wal = this.#wal;
     const outputs = this.#outputs;
-    if (wal !== undefined) {
+    if (wal !== null) {
       let lsn = 0;
       for (const record of effects.wal) lsn = wal.append(record);
       assert(lsn === 0 || lsn === this.core.appendedLsn, 'the WAL and the core count records alike');
@@ -161,18 +209,20 @@ export class CoreRunner implements WalListener {
       if (batch === undefined) batches.set(node, [message]);
       else batch.push(message);
     }
-    for (const [node, batch] of batches) this.#ports!.peers.send(node, batch);
+    for (const [node, batch] of batches) this.peers.get(node)?.push(batch);
   }
 
   #reply(replies: Effects['replies']): void {
     if (replies.length === 0) return;
     const batches = new Map<number, Reply[]>();
     for (const { connection, reply } of replies) {
+      const result = reply.failure?.code ?? reply.result;
+      this.replies.set(result, (this.replies.get(result) ?? 0) + 1);
       const batch = batches.get(connection);
       if (batch === undefined) batches.set(connection, [reply]);
       else batch.push(reply);
     }
-    for (const [connection, batch] of batches) this.#ports!.streams.reply(connection, batch);
+    for (const [connection, batch] of batches) this.streams.get(connection)?.reply(batch);
   }
 
   #performStore(effect: StoreEffect): void {

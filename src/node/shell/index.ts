@@ -9,6 +9,5 @@ export { coreOptions, type NodeOptions } from './options.ts';
 export { PeerLinks } from './peers.ts';
 export { keepOpen, type Opening, type RunningNode } from './reopening.ts';
 export { ReplicaStats } from './replica-stats.ts';
-export { RequestStreams } from './request-streams.ts';
 export { adminService, hotOf, TopologyWatchers } from './services.ts';
 export type { NodeInside, NodeMemory, NodeSurroundings } from './surroundings.ts';

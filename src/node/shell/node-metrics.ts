@@ -1,6 +1,6 @@
 /** Prometheus metrics of a node. Labels come from fixed sets: operations, result codes, event names of our own. */
 import { SLOW_BATCH_MS } from '../../common/limits.ts';
-import { Counter, createRegistry, expose, Gauge, type Registry } from '../../common/metrics.ts';
+import { byLabel, Counter, createRegistry, expose, Gauge, type Registry } from '../../common/metrics.ts';
 import type { CoreEvent, CoreFigures } from '../core/index.ts';
 import type { StorageFigures } from '../store/index.ts';
 
@@ -100,7 +100,9 @@ export class NodeMetrics {
     this.registry = createRegistry({ process: 'node', node: nodeId });
     const registers = [this.registry];
     const replied = 'Replies to requests by result: value, receipt, rows or an error code.';
-    expose(this.registry, 'ringkeep_node_replies_total', replied, () => replies, ['result']);
+    expose(this.registry, 'ringkeep_node_replies_total', replied, () => byLabel('result', replies), [
+      'result',
+    ]);
     this.#events = new Counter({
       name: 'ringkeep_node_events_total',
       help: 'Events of the replicas: leaderships, snapshots, damage.',
@@ -131,10 +133,10 @@ export class NodeMetrics {
       () => {
         const now = figures();
         return [
-          ['sent', 'snapshot', now.sentBytes],
-          ['received', 'snapshot', now.receivedBytes],
-          ['sent', 'log', now.sentLogBytes],
-          ['received', 'log', now.receivedLogBytes],
+          [{ direction: 'sent', by: 'snapshot' }, now.sentBytes],
+          [{ direction: 'received', by: 'snapshot' }, now.receivedBytes],
+          [{ direction: 'sent', by: 'log' }, now.sentLogBytes],
+          [{ direction: 'received', by: 'log' }, now.receivedLogBytes],
         ];
       },
       ['direction', 'by'],

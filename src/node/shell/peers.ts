@@ -2,21 +2,13 @@
  * The replication links of a node: one stream from every other node that it subscribes to (what they have for us), and
  * the streams of those that subscribed here (what we have for them). Follows the topology's addresses; `--peer`
  * overrides win, so that a test can put a proxy into each direction of each pair.
- * INVARIANT: a message that cannot be sent is dropped; the core sends again what matters.
  */
 
 import { RingkeepError } from '../../common/errors.ts';
 import type { Log } from '../../common/log.ts';
 import type { NodeRecord } from '../../common/topology.ts';
 import { grpcConnector, type Reconnecting, reconnecting } from '../../wire/dial/index.ts';
-import type {
-  Hello,
-  Peer,
-  PeerMessage,
-  PeerPush,
-  ReplicationHandler,
-  Subscription,
-} from '../../wire/protocol/index.ts';
+import type { Hello, Peer, PeerPush, ReplicationHandler, Subscription } from '../../wire/protocol/index.ts';
 import type { CoreRunner } from './core-runner.ts';
 
 interface Inbound {
@@ -36,7 +28,6 @@ interface PeerOptions {
 export class PeerLinks {
   readonly #options: PeerOptions;
   readonly #inbound = new Map<string, Inbound>();
-  readonly #outbound = new Map<string, PeerPush>();
 
   constructor(options: PeerOptions) {
     this.#options = options;
@@ -68,7 +59,7 @@ export class PeerLinks {
           log.info('peer_link_up', { peer: node, address, protocol });
           runner.run((core) => core.peerSpeaks(node, protocol));
         },
-        onMessages: (messages) => runner.run((core) => core.peerMessages(node, messages)),
+        onMessages: runner.receiveFrom(node),
         onEnd: (error) => {
           log.debug('peer_link_down', { peer: node, address, code: error.code });
           signals.down();
@@ -84,26 +75,9 @@ export class PeerLinks {
       if (role !== 'node' || nodeId === '' || nodeId === this.#options.nodeId) {
         throw new RingkeepError('INVALID_ARGUMENT', 'only another node subscribes to replication');
       }
-      this.#outbound.get(nodeId)?.close();
-      this.#outbound.set(nodeId, push);
-      this.#options.runner.run((core) => core.peerConnected(nodeId));
-      return {
-        onEnd: () => {
-          if (this.#outbound.get(nodeId) === push) this.#outbound.delete(nodeId);
-        },
-      };
+      return this.#options.runner.sendTo(nodeId, push);
     },
   };
-
-  /** Sends to a node if it is subscribed and keeps up. */
-  send(node: string, messages: PeerMessage[]): void {
-    this.#outbound.get(node)?.push(messages);
-  }
-
-  /** Nodes that are subscribed here. */
-  get connected(): number {
-    return this.#outbound.size;
-  }
 
   stop(): void {
     for (const { link } of this.#inbound.values()) link.stop();

@@ -29,11 +29,6 @@ export interface RowRange {
   readonly to: Uint8Array;
 }
 
-/** Returns the first key behind `key`. */
-export function keyAfter(key: Uint8Array): Uint8Array {
-  return Buffer.concat([key], key.length + 1);
-}
-
 /** Tells whether two ranges have a key in common. */
 export function overlap(one: RowRange, other: RowRange): boolean {
   return Buffer.compare(one.from, other.to) < 0 && Buffer.compare(other.from, one.to) < 0;

@@ -5,8 +5,9 @@
  * INVARIANT: others have the disk for three times as long as a part of it has taken.
  * What an open view still shows keeps its space: it comes back by LevelDB's own compactions, or after the next start.
  */
+
+import { keyAfter } from '../../common/bytes.ts';
 import { DiskError } from '../../common/disk/disk.ts';
-import { keyAfter } from './contract.ts';
 
 /** How fast; see `LEVEL_STORE_DEFAULTS`. */
 export interface RemovalOptions {

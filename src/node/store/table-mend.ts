@@ -3,6 +3,8 @@
  * stored, or not at all; index and filter hold nothing that the rows do not say. No I/O.
  * INVARIANT: every row whose newest version in the table is not in the new one lies in a lost range.
  */
+
+import { keyAfter } from '../../common/bytes.ts';
 import { crc32c } from '../../common/crc32c.ts';
 import {
   BlockReader,
@@ -18,7 +20,7 @@ import {
   TRAILER_BYTES,
   unpack,
 } from '../../common/tables/index.ts';
-import { keyAfter, type RowRange } from './contract.ts';
+import type { RowRange } from './contract.ts';
 
 /** What disks lose, or give back as it was earlier. */
 export const PAGE_BYTES = 4096;

@@ -33,7 +33,7 @@ class Crash extends Error {}
  */
 const ZERO = { recoveries: 0, crashesInside: 0, headDrops: 0, full: 0, beside: 0, alone: 0, read: 0 };
 
-/** Applies one append to the model, by the words of types.ts. */
+/** Applies one append to the model, by the words of contract.ts. */
 function apply(model: Map<number, ModelLog>, record: WalAppend): void {
   const log = model.get(record.partition);
   if (record.type === 'meta') {

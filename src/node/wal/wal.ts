@@ -1,6 +1,6 @@
 /**
  * Opens a node's WAL: recovery, then the writer on top of what it found. See docs/internals/log.md. The
- * pieces: `record`, `segment`, `manifest`, `payloads` (bytes), `replay`, `tail`, `recovery` (start), `group`,
+ * pieces: `record`, `segment`, `manifest`, `payloads` (bytes), `replay`, `tail`, `recovery` (start),
  * `segment-files`, `space`, `reader`, `rewrites`, `writer` (running), `wal-index` (both), `dump` (for people).
  */
 import { randomBytes } from 'node:crypto';

@@ -32,7 +32,7 @@ import { SaltedReads } from './salted-reads.ts';
 const DEADLINE_GRACE_MS = 100;
 
 /** The requests that were admitted, and the ways in which they end. */
-export interface OpenRequests {
+export interface DispatchEvents {
   /** All that have no answer yet. */
   list(): Iterable<Forward>[];
   /** Ends one that no node has, with this answer unless it has had one. */
@@ -51,7 +51,7 @@ export interface OpenRequests {
 export class Dispatcher {
   readonly #options: ProxySettings;
   readonly #counters: RequestCounters;
-  readonly #requests: OpenRequests;
+  readonly #requests: DispatchEvents;
   readonly #routing = new Routing();
   /** What `#routing` has answered, by partition, until it learns more. */
   readonly #leaders = new Map<number, Route>();
@@ -63,7 +63,7 @@ export class Dispatcher {
   readonly #salted: SaltedReads;
   #stopped = false;
 
-  constructor(options: ProxySettings, counters: RequestCounters, requests: OpenRequests) {
+  constructor(options: ProxySettings, counters: RequestCounters, requests: DispatchEvents) {
     this.#options = options;
     this.#counters = counters;
     this.#requests = requests;

@@ -1,5 +1,6 @@
 /** The I/O of the control plane: around the pure controller, to those who watch the topology, and for checks of nodes. */
 export { AddressChecks, type AddressTrouble } from './address-checks.ts';
+export { askHot } from './cluster-hot.ts';
 export { ClusterScrubs } from './cluster-scrubs.ts';
 export { type ControllerCounts, ControllerShell, type NodeProtocol } from './controller-shell.ts';
 export { TopologyWatchers } from './topology-watchers.ts';

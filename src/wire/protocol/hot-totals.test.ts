@@ -1,7 +1,8 @@
 import { expect, it } from 'vitest';
 import { RingkeepError } from '../../common/errors.ts';
+import { askHot } from '../../router/shell/cluster-hot.ts';
 import { hotFigures, hotJson } from './hot-figures.ts';
-import { askHot, mergeHot } from './hot-totals.ts';
+import { mergeHot } from './hot-totals.ts';
 import type { HotReply } from './messages.ts';
 
 /** What a node tells: keys of partition 1 with reads and writes. */

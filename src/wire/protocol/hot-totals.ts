@@ -1,14 +1,10 @@
 /**
  * What a cluster is asked for most, out of what its nodes tell: rates of one key are added up, since a key
- * is read at every replica of its partition. A node that does not answer in time is left out, and named.
+ * is read at every replica of its partition.
  */
-import { RingkeepError } from '../../common/errors.ts';
 import { HOT_TOLD_DEFAULT, HOT_TOLD_MAX } from '../../common/limits.ts';
 import type { HotRates } from './hot-figures.ts';
 import type { HotKey, HotNode, HotPartition, HotReply, SaltedKey } from './messages.ts';
-
-/** Of each node so many times as many keys are asked for: what is fifth everywhere may be first in the sum. */
-const SPARE = 4;
 
 /** What a node has told, or why it has not. */
 export interface ToldHot {
@@ -62,26 +58,4 @@ export function mergeHot(told: readonly ToldHot[], limit: number): HotReply {
 
 function nameOf({ keyspace, key }: Pick<HotKey, 'keyspace' | 'key'>): string {
   return `${keyspace}\0${Buffer.from(key).toString('latin1')}`;
-}
-
-/** Asks all nodes. `limit`: keys and partitions, 0: the default. */
-export async function askHot<T>(
-  nodes: readonly T[],
-  limit: number,
-  nameOf: (node: T) => string,
-  ask: (node: T, limit: number) => Promise<HotReply>,
-): Promise<HotReply> {
-  const wanted = hotLimit(limit);
-  const told = await Promise.all(
-    nodes.map(async (node): Promise<ToldHot> => {
-      try {
-        const reply = await ask(node, Math.min(wanted * SPARE, HOT_TOLD_MAX));
-        return { node: nameOf(node), reply, problem: '' };
-      } catch (error) {
-        if (!(error instanceof RingkeepError)) throw error;
-        return { node: nameOf(node), reply: null, problem: error.message };
-      }
-    }),
-  );
-  return mergeHot(told, wanted);
 }

@@ -1,6 +1,6 @@
 /**
  * Admission control: whether a request starts now, waits or is refused, so that no client takes a server's time or memory from the
- * others. `OpenRequests` decides it for one stream, by its connection's `Share` and by the `ServerLoad`. It knows ids, sizes and
+ * others. `StreamAdmission` decides it for one stream, by its connection's `Share` and by the `ServerLoad`. It knows ids, sizes and
  * deadlines of requests, and which are reads; not more of their meaning. Pure; times are monotonic ms.
  * INVARIANT: requests start in the order in which they came; what waits has not been seen by the handler, so ending it
  * here is always `not_applied`.
@@ -89,7 +89,7 @@ function unitsOfRequest(request: Request): number {
 }
 
 /** The requests of one stream that have no end mark yet: those with the handler, and those that wait for a share or for room. */
-export class OpenRequests {
+export class StreamAdmission {
   readonly #limits: StreamLimits;
   readonly #load: ServerLoad;
   /** Bytes of answers that the client has not read. */

@@ -50,7 +50,7 @@ import {
   toFailure,
   type Welcome,
 } from '../protocol/index.ts';
-import { OpenRequests } from './admission.ts';
+import { StreamAdmission } from './admission.ts';
 import { overloaded } from './bounds.ts';
 import { type Host, orRefuse } from './host.ts';
 
@@ -193,7 +193,7 @@ function composeReplies(items: ReplyItem[]): ServerMessage {
 /** Serves KeyValue.Session: hands requests to the handler as they are admitted, and its replies to the client. */
 export class ServedRequests implements ReplyStream {
   readonly #gate: ReadGate;
-  readonly #requests: OpenRequests;
+  readonly #requests: StreamAdmission;
   readonly #stream: ServerStream<ReplyItem, ServerMessage, RequestSink>;
   /** Requests that may be handed on before the event loop has turned, and whether that is awaited. */
   #turnLeft = TURN_REQUESTS_MAX;
@@ -211,7 +211,7 @@ export class ServedRequests implements ReplyStream {
     const gate = gates.get(call.metadata);
     assert(gate !== undefined, 'the stream was opened without the read-gate interceptor');
     this.#gate = gate;
-    this.#requests = new OpenRequests(host.limits, host.load, call.getPeer(), () => this.bufferedBytes);
+    this.#requests = new StreamAdmission(host.limits, host.load, call.getPeer(), () => this.bufferedBytes);
     this.#stream = new ServerStream<ReplyItem, ServerMessage, RequestSink>(call, host, {
       sizeOf: (item) => ('goaway' in item ? 4 : sizeOfReply(item)),
       compose: composeReplies,

@@ -5,8 +5,9 @@
  * be: a set is appended by the leadership that has made it alone, so it never will be.
  */
 
+import { keyAfter } from '../../../common/bytes.ts';
 import { partitionOf } from '../../../common/hash.ts';
-import { keyAfter, type Page } from '../../store/index.ts';
+import type { Page } from '../../store/index.ts';
 import type { Host } from '../host/index.ts';
 import type { Leader, Replica } from '../replication/index.ts';
 import {

@@ -3,12 +3,12 @@
  * view shows them that an earlier page has opened. Salted counters are shown with their sub-counters, which are summed up for each page, at the weaker
  * level where no other is there; a read view cannot do that, and is not opened where there are some.
  */
-import { NO_BYTES } from '../../../common/bytes.ts';
+import { keyAfter, NO_BYTES } from '../../../common/bytes.ts';
 import type { DiskError } from '../../../common/disk/disk.ts';
 import { RingkeepError } from '../../../common/errors.ts';
 import { SCAN_BYTES_MAX, SCAN_ROWS_MAX } from '../../../common/limits.ts';
 import type { Request, Row, Rows, ScanOperation } from '../../../wire/protocol/index.ts';
-import { keyAfter, type Page } from '../../store/index.ts';
+import type { Page } from '../../store/index.ts';
 import type { Host, RequestHandle } from '../host/index.ts';
 import type { Replica } from '../replication/index.ts';
 import {

@@ -6,10 +6,12 @@
  * INVARIANT: an answer ends further on than its question began, unless the log ends there.
  * INVARIANT: those who wait are bounded over the node, and those who read the WAL (watch-load.ts); more are answered early, or wait for their turn.
  */
+
+import { keyAfter } from '../../../common/bytes.ts';
 import { DiskError } from '../../../common/disk/disk.ts';
 import { SCAN_BYTES_MAX, WATCH_WAIT_MS_MAX } from '../../../common/limits.ts';
 import type { Change, Request } from '../../../wire/protocol/index.ts';
-import { keyAfter, type StoreRow, type StoreView } from '../../store/index.ts';
+import type { StoreRow, StoreView } from '../../store/index.ts';
 import type { WalEntry } from '../../wal/index.ts';
 import type { Host, RequestHandle } from '../host/index.ts';
 import type { Leader, Replica } from '../replication/index.ts';

@@ -3,11 +3,11 @@
  * receiver in checksummed chunks under the node's byte budget. The view is dropped when nobody pulls for a while.
  */
 
-import { NO_BYTES } from '../../../common/bytes.ts';
+import { keyAfter, NO_BYTES } from '../../../common/bytes.ts';
 import { crc32c } from '../../../common/crc32c.ts';
 import type { Replica as ReplicaName } from '../../../common/topology.ts';
 import type { SnapshotChunk, SnapshotPull } from '../../../wire/protocol/index.ts';
-import { keyAfter, type StoreRow, type StoreView } from '../../store/index.ts';
+import type { StoreRow, StoreView } from '../../store/index.ts';
 import type { Host } from '../host/index.ts';
 import {
   type AppliedMark,

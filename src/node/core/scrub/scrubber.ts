@@ -5,11 +5,11 @@
  * it reads is for the node to say (scheduler.ts).
  * INVARIANT: a replica that meets a damaged row is damaged, whatever the others say; its leader is told before.
  */
-import { NO_BYTES } from '../../../common/bytes.ts';
+import { keyAfter, NO_BYTES } from '../../../common/bytes.ts';
 import { SCRUB_NEWS_MS } from '../../../common/limits.ts';
 import { hashBytes } from '../../../common/native-hash.ts';
 import type { Scrub } from '../../../wire/protocol/index.ts';
-import { keyAfter, type StoreRow, type StoreView } from '../../store/index.ts';
+import type { StoreRow, StoreView } from '../../store/index.ts';
 import type { Replica } from '../replication/index.ts';
 import {
   DamagedRowError,

@@ -1,6 +1,6 @@
 /**
  * How a node's replicas lie in the one ordered store: keys and values as bytes, with our own CRC on every value, which
- * goes with it through memory and snapshots. Pure: the store itself is `store.ts`.
+ * goes with it through memory and snapshots. Pure: the store itself is `store/contract.ts`.
  *
  *   key     u32 BE partition | u32 BE generation | u8 table | row key
  *   tables  1 values    row key = user key: u8 keyspace length, keyspace, key; behind all of these, from 0xff on, records of
