@@ -120,7 +120,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     edits: [
       { in: 'ServedRequests.dispatch', call: 'overloaded', to: 'accepted.push(request), $' },
       {
-        in: 'OpenRequests.resume',
+        in: 'StreamAdmission.resume',
         call: 'late.push',
         to: '$, resumed.requests.push({ ...request, timeLeftMs: 0 })',
       },
