@@ -1,6 +1,6 @@
 /** The cores of three nodes, without any I/O: a batch of operations from the request to the reply. */
 import type { Bench } from 'tinybench';
-import { CoreBench } from '../../test/support/core-bench.ts';
+import { CoreBench } from '../../test/support/fixtures/core-bench.ts';
 import { BATCH, putRequest } from './samples.ts';
 
 /** Virtual ms of a batch: the tick, which hands over to the store, comes every 20. */

@@ -5,7 +5,7 @@ import { Command } from 'commander';
 import { afterAll, afterEach, describe, expect, it, vi } from 'vitest';
 import type { HistoryEvent } from '#src/common/history.ts';
 import { toJson } from '#src/common/text.ts';
-import { get, open, put } from '../../test/support/histories.ts';
+import { get, open, put } from '../../test/support/generators/histories.ts';
 import type { CheckReport } from './check.ts';
 import { addCheckHistoryCommand } from './command.ts';
 

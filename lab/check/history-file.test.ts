@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import type { HistoryEvent } from '#src/common/history.ts';
 import { createRandom } from '#src/common/random.ts';
 import { toJson } from '#src/common/text.ts';
-import { makeHistory } from '../../test/support/histories.ts';
+import { makeHistory } from '../../test/support/generators/histories.ts';
 import { parseEvent, readHistory } from './history-file.ts';
 
 const GOOD = {

@@ -1,7 +1,16 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import type { HistoryEvent } from '#src/common/history.ts';
-import { del, delIf, get, increment, lostIncrement, open, put, putIf } from '../../test/support/histories.ts';
+import {
+  del,
+  delIf,
+  get,
+  increment,
+  lostIncrement,
+  open,
+  put,
+  putIf,
+} from '../../test/support/generators/histories.ts';
 import { isLinearizable } from './brute-force.ts';
 import { parseEvent } from './history-file.ts';
 import { checkKey, type KeyReport } from './key-check.ts';

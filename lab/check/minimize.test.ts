@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { HistoryEvent } from '#src/common/history.ts';
 import { createRandom } from '#src/common/random.ts';
-import { damage, makeHistory, type Recipe } from '../../test/support/histories.ts';
+import { damage, makeHistory, type Recipe } from '../../test/support/generators/histories.ts';
 import { isLinearizable } from './brute-force.ts';
 import { interpret, type Judged } from './interpret.ts';
 import { BASE_CLIENT, basesOf, cutAt, minimize, without } from './minimize.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { HistoryEvent } from '#src/common/history.ts';
-import { get, open, put } from '../../test/support/histories.ts';
+import { get, open, put } from '../../test/support/generators/histories.ts';
 import { escapeHtml } from '../report/page.ts';
 import { checkHistory } from './check.ts';
 import { renderOperations, renderTimeline } from './timeline.ts';

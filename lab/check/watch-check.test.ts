@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { HistoryEvent } from '#src/common/history.ts';
-import { del, get, put, watched } from '../../test/support/histories.ts';
+import { del, get, put, watched } from '../../test/support/generators/histories.ts';
 import { checkHistory } from './check.ts';
 
 async function reasonOf(events: readonly HistoryEvent[]): Promise<string | null> {

@@ -19,7 +19,7 @@ const TIMERS = ['Timeout', 'Interval', 'Immediate'].flatMap((kind) => [`set${kin
 const LAZY = {
   level: ['Level'],
   pino: ['pino'],
-  'prom-client': ['collectDefaultMetrics', 'Counter', 'Gauge', 'Histogram', 'Registry'],
+  'prom-client': ['collectDefaultMetrics', 'Counter', 'Gauge', 'Registry'],
   snappy: ['uncompressSync'],
 };
 

@@ -7,13 +7,7 @@ import { Counter, collectDefaultMetrics, Gauge, Registry } from 'prom-client';
 import { assert } from './errors.ts';
 
 export type { Registry } from 'prom-client';
-export { Counter, Gauge, Histogram } from 'prom-client';
-
-/** Upper bounds in seconds for request latencies: 0.25 ms to 10 s. */
-export const LATENCY_BUCKETS: readonly number[] = [
-  0.000_25, 0.000_5, 0.001, 0.002, 0.003, 0.005, 0.0075, 0.01, 0.015, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5,
-  10,
-];
+export { Counter, Gauge } from 'prom-client';
 
 /** Made once: they watch the process for good, and would keep every node that it has opened before. */
 let ofProcess: Registry | undefined;

@@ -4,8 +4,8 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { RingkeepClient } from '../../src/client/index.ts';
 import { KeyvRingkeep } from '../../src/keyv/index.ts';
 import { RingkeepLevel } from '../../src/level/index.ts';
-import { endOf } from '../support/client-fixtures.ts';
 import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
+import { endOf } from '../support/fixtures/client-fixtures.ts';
 
 let cluster: OperatedCluster;
 let db: RingkeepClient;

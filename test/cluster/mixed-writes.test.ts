@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { eventually, openCluster } from '../support/cluster.ts';
-import { MixedLoad } from '../support/mixed-load.ts';
+import { MixedLoad } from '../support/generators/mixed-load.ts';
 
 const PARTITIONS = 4;
 const ROUNDS = 3;

@@ -8,7 +8,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { RingkeepError } from '../../src/common/errors.ts';
 import { eventually, ledBy, type OperatedCluster, openCluster } from '../support/cluster.ts';
-import { keysOf } from '../support/load.ts';
+import { keysOf } from '../support/generators/load.ts';
 import { nameOf, openingWrite, type RawReply, type RawRequest, RawSession } from '../support/raw-session.ts';
 
 const PARTITIONS = 12;

@@ -6,7 +6,7 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { type Disk, DiskError, type DiskFile } from '../../src/common/disk/disk.ts';
 import { NodeDisk } from '../../src/common/disk/node-disk.ts';
 import { MemoryDisk } from '../../src/testing/memory-disk.ts';
-import { SimDisk } from '../support/sim-disk.ts';
+import { SimDisk } from '../support/doubles/sim-disk.ts';
 
 const roots: string[] = [];
 afterEach(() => {

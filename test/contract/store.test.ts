@@ -9,7 +9,7 @@ import { NodeDisk } from '../../src/common/disk/node-disk.ts';
 import type { Page, PageRange, Store, StoreRow, StoreView } from '../../src/node/store/contract.ts';
 import { openLevelStore } from '../../src/node/store/level-store.ts';
 import { MemoryStore } from '../../src/testing/memory-store.ts';
-import { SimStore } from '../sim/sim-store.ts';
+import { SimStore } from '../sim/servers/sim-store.ts';
 import { call, selfRunningWorld, temporaryDirectory } from './callbacks.ts';
 
 interface Subject {

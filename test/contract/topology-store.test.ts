@@ -20,7 +20,11 @@ import type {
   StoreState,
   TopologyStore,
 } from '../../src/router/store/topology-store.ts';
-import { type Fate, SimTopologyStore, type SimTopologyStoreOptions } from '../sim/sim-topology-store.ts';
+import {
+  type Fate,
+  SimTopologyStore,
+  type SimTopologyStoreOptions,
+} from '../sim/servers/sim-topology-store.ts';
 import { selfRunningWorld, temporaryDirectory } from './callbacks.ts';
 
 function partitionRecord(partition: number, revision: number, epoch = revision): PartitionRecord {

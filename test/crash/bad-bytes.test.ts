@@ -15,7 +15,7 @@ import {
   type StreamResult,
   sendTcp,
   sendTcpAndReset,
-} from '../support/garbage.ts';
+} from '../support/generators/garbage.ts';
 import { type ProcessCluster, startCluster } from '../support/processes.ts';
 
 const PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');

@@ -5,8 +5,8 @@
 import { expect } from 'vitest';
 import { CLOCK_FAULTS, clockOffsetMs } from '../../lab/chaos/faults/clocks.ts';
 import { itIf, passThrough, underLoad } from '../support/faults.ts';
+import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
 import { startCluster } from '../support/processes.ts';
-import { expectEqualReplicas } from '../support/replicas.ts';
 
 const PARTITIONS = 6;
 const missing = CLOCK_FAULTS[0]!.missing({ nodes: [] });

@@ -10,8 +10,8 @@ import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { startNode } from '../../src/node/node.ts';
 import { runCommand } from '../support/command.ts';
 import { flipBits, keysOfPartitions, makeValues, votersOn } from '../support/damage.ts';
+import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
 import { type ClusterProcess, eventually, type ProcessCluster, startCluster } from '../support/processes.ts';
-import { expectEqualReplicas } from '../support/replicas.ts';
 
 const PARTITIONS = 6;
 

@@ -4,9 +4,9 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { Load } from '../support/load.ts';
+import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
+import { Load } from '../support/generators/load.ts';
 import { eventually, type ProcessCluster, startCluster } from '../support/processes.ts';
-import { expectEqualReplicas } from '../support/replicas.ts';
 
 const PARTITIONS = 12;
 /** Of a plan under load, on a machine that is busy. */

@@ -11,8 +11,8 @@ import { partitionOf } from '../../src/common/hash.ts';
 import { PROTOCOL_MAX } from '../../src/common/limits.ts';
 import { FORMAT_VERSION } from '../../src/node/meta/format.ts';
 import { runCommand } from '../support/command.ts';
+import { Load } from '../support/generators/load.ts';
 import { expectGolden, type Golden, goldenDirectories, unpackGolden } from '../support/golden.ts';
-import { Load } from '../support/load.ts';
 import { type ClusterProcess, type ProcessCluster, prepareCluster } from '../support/processes.ts';
 
 const GOLDEN = goldenDirectories();

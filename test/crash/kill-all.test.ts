@@ -1,7 +1,7 @@
 /** Every process dies at once under load, twice in a row, and starts again on its directory: nothing acknowledged is gone. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { Load } from '../support/load.ts';
+import { Load } from '../support/generators/load.ts';
 import { eventually, startCluster } from '../support/processes.ts';
 
 const PARTITIONS = 48;

@@ -5,7 +5,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import type { Topology } from '../../src/common/topology.ts';
-import { Load } from '../support/load.ts';
+import { Load } from '../support/generators/load.ts';
 import { eventually, ledBy, type ProcessCluster, startCluster } from '../support/processes.ts';
 
 const KILLS = Number(process.env.RINGKEEP_KILLS ?? 10);

@@ -5,7 +5,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { connect, type ReadLevel, type RingkeepClient } from '../../src/client/index.ts';
-import { keysOf } from '../support/load.ts';
+import { keysOf } from '../support/generators/load.ts';
 import { eventually, ledBy, startCluster } from '../support/processes.ts';
 
 const PARTITIONS = 12;

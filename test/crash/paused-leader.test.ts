@@ -8,7 +8,7 @@ import { expect, it } from 'vitest';
 import type { Topology } from '../../src/common/topology.ts';
 import type { AckName } from '../../src/wire/protocol/messages.ts';
 import { LINEARIZABLE_GET } from '../../src/wire/protocol/reads.ts';
-import { keysOf, Load } from '../support/load.ts';
+import { keysOf, Load } from '../support/generators/load.ts';
 import { eventually, ledBy, type ProcessCluster, startCluster } from '../support/processes.ts';
 import { nameOf, openingWrite, type RawReply, RawSession } from '../support/raw-session.ts';
 

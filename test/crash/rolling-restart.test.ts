@@ -4,7 +4,7 @@
  */
 import { expect, it } from 'vitest';
 import { REQUEST_TIMEOUT_MS } from '../../src/common/limits.ts';
-import { Load } from '../support/load.ts';
+import { Load } from '../support/generators/load.ts';
 import { startCluster } from '../support/processes.ts';
 
 const PARTITIONS = 48;

@@ -11,6 +11,7 @@ import { createRandom } from '../../src/common/random.ts';
 import { runCommand } from '../support/command.ts';
 import { makeValues } from '../support/damage.ts';
 import { passThrough, underLoad } from '../support/faults.ts';
+import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
 import {
   eventually,
   ledBy,
@@ -18,7 +19,6 @@ import {
   prepareCluster,
   startCluster,
 } from '../support/processes.ts';
-import { expectEqualReplicas } from '../support/replicas.ts';
 
 const PARTITIONS = 6;
 const TIMEOUT_MS = 240_000;

@@ -10,8 +10,8 @@ import { grpcConnector } from '../../src/wire/dial/connections.ts';
 import { makeHello } from '../../src/wire/protocol/handshake.ts';
 import { runCommand } from '../support/command.ts';
 import { keysOfPartitions, makeValues, rotRows, votersOn } from '../support/damage.ts';
+import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
 import { eventually, type ProcessCluster, startCluster } from '../support/processes.ts';
-import { expectEqualReplicas } from '../support/replicas.ts';
 
 const PARTITIONS = 4;
 

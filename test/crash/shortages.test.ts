@@ -6,8 +6,8 @@ import { readFile } from 'node:fs/promises';
 import { expect } from 'vitest';
 import { LIMIT_FAULTS } from '../../lab/chaos/faults/limits.ts';
 import { itIf, passThrough, underLoad } from '../support/faults.ts';
+import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
 import { startCluster } from '../support/processes.ts';
-import { expectEqualReplicas } from '../support/replicas.ts';
 
 const PARTITIONS = 6;
 const missingOf = (kind: string): string | null =>

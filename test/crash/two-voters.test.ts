@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/index.ts';
 import { flipBits, keysOfPartitions, makeValues, votersOn } from '../support/damage.ts';
+import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
 import { eventually, startCluster } from '../support/processes.ts';
-import { expectEqualReplicas } from '../support/replicas.ts';
 
 /** Each node leads one. */
 const PARTITIONS = 2;

@@ -5,9 +5,9 @@
 import { rm } from 'node:fs/promises';
 import { expect, it, onTestFinished } from 'vitest';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
-import { Load } from '../support/load.ts';
+import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
+import { Load } from '../support/generators/load.ts';
 import { type ClusterProcess, eventually, type ProcessCluster, startCluster } from '../support/processes.ts';
-import { expectEqualReplicas } from '../support/replicas.ts';
 
 const PARTITIONS = 12;
 const MIB = 1024 * 1024;

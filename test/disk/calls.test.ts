@@ -9,9 +9,9 @@ import type { FaultDriver } from '../../lab/chaos/faults/fault.ts';
 import { connect } from '../../src/client/index.ts';
 import { RingkeepError } from '../../src/common/errors.ts';
 import { itIf, passThrough, underLoad } from '../support/faults.ts';
-import { keysOf } from '../support/load.ts';
+import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
+import { keysOf } from '../support/generators/load.ts';
 import { type ClusterProcess, eventually, ledBy, startCluster } from '../support/processes.ts';
-import { expectEqualReplicas } from '../support/replicas.ts';
 
 const PARTITIONS = 6;
 

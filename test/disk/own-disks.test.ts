@@ -7,9 +7,9 @@ import { fullDiskFault, powerCutFaults } from '../../lab/chaos/faults/own-disks.
 import { missingPowerDisk, missingTmpfsDisk, PowerDisk, TmpfsDisk } from '../../lab/chaos/os/mounts.ts';
 import { connect } from '../../src/client/index.ts';
 import { itIf, passThrough, underLoad } from '../support/faults.ts';
-import { keysOf } from '../support/load.ts';
+import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
+import { keysOf } from '../support/generators/load.ts';
 import { eventually, ledBy, type ProcessCluster, prepareCluster } from '../support/processes.ts';
-import { expectEqualReplicas } from '../support/replicas.ts';
 
 const PARTITIONS = 6;
 const MIB = 1024 * 1024;

@@ -11,9 +11,9 @@ import { missingTmpfsDisk, TmpfsDisk } from '../../lab/chaos/os/mounts.ts';
 import { connect } from '../../src/client/index.ts';
 import { COPY_RESERVES, DISK_RESERVE_BYTES } from '../../src/common/limits.ts';
 import { itIf, underLoad } from '../support/faults.ts';
-import { keysOf } from '../support/load.ts';
+import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
+import { keysOf } from '../support/generators/load.ts';
 import { eventually, prepareCluster } from '../support/processes.ts';
-import { expectEqualReplicas } from '../support/replicas.ts';
 
 const PARTITIONS = 6;
 const MIB = 1024 * 1024;

@@ -11,7 +11,7 @@ import type { Topology } from '../../src/common/topology.ts';
 import { ComposeCluster, type ComposeContainer } from '../support/compose.ts';
 import { buildImage } from '../support/docker-image.ts';
 import { REPEATS } from '../support/faults.ts';
-import { keysOf, Load } from '../support/load.ts';
+import { keysOf, Load } from '../support/generators/load.ts';
 import { freePort, ledBy } from '../support/processes.ts';
 
 const COMPOSE = fileURLToPath(new URL('../../deploy/compose.yaml', import.meta.url));

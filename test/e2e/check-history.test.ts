@@ -8,7 +8,7 @@ import type { HistoryEvent } from '../../src/common/history.ts';
 import { createRandom } from '../../src/common/random.ts';
 import { toJson } from '../../src/common/text.ts';
 import { runCommand } from '../support/command.ts';
-import { makeHistory, type Recipe } from '../support/histories.ts';
+import { makeHistory, type Recipe } from '../support/generators/histories.ts';
 
 const KEYS = 60;
 const RECIPE: Recipe = {

@@ -11,10 +11,10 @@ import { compiledCodecs } from '../../src/wire/codecs/compiled-codecs.ts';
 import type { BatchItem, Hello, Reply, Request } from '../../src/wire/protocol/messages.ts';
 import { LINEARIZABLE_GET } from '../../src/wire/protocol/reads.ts';
 import { runCommand } from '../support/command.ts';
+import { openClient, until } from '../support/fixtures/wire.ts';
 import { startCluster } from '../support/processes.ts';
 import { nameOf, openingWrite, type RawReply, type RawRequest, RawSession } from '../support/raw-session.ts';
 import { cleanUp, isRunning, startUp, type UpCluster } from '../support/up-cluster.ts';
-import { openClient, until } from '../support/wire.ts';
 
 const TOO_LARGE_KEY = 'KEY_TOO_LARGE not_applied';
 const TOO_LARGE_VALUE = 'VALUE_TOO_LARGE not_applied';

@@ -3,8 +3,8 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { underLoad } from '../support/faults.ts';
+import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
 import { type ClusterProcess, prepareCluster } from '../support/processes.ts';
-import { expectEqualReplicas } from '../support/replicas.ts';
 import { INSTALL_MS, makeProject, ROOT, runIn } from '../support/user-project.ts';
 
 const PARTITIONS = 6;

@@ -4,7 +4,7 @@ import { checkKey } from '../../lab/check/key-check.ts';
 import type { HistoryEvent } from '../../src/common/history.ts';
 import { createRandom } from '../../src/common/random.ts';
 import { toJson } from '../../src/common/text.ts';
-import { makeHistory, put, watched } from '../support/histories.ts';
+import { makeHistory, put, watched } from '../support/generators/histories.ts';
 import { chunksOf, type Target } from './target.ts';
 
 const RECIPE = {

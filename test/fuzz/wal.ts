@@ -16,7 +16,7 @@ import {
   segmentSeed,
 } from '../../src/node/wal/record.ts';
 import { SEGMENT_HEADER_BYTES, segmentNumber } from '../../src/node/wal/segment.ts';
-import { Machine, meta, SALT } from '../support/wal-machine.ts';
+import { Machine, meta, SALT } from '../support/fixtures/wal-machine.ts';
 import type { Target } from './target.ts';
 
 /** Gives a file, whose bytes are Latin-1 text here, another form. */

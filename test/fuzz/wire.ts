@@ -12,8 +12,8 @@ import { services } from '../../src/wire/codecs/services.ts';
 import { fromFailure } from '../../src/wire/protocol/failure.ts';
 import { answerHello, makeHello } from '../../src/wire/protocol/handshake.ts';
 import type { Hello, Request } from '../../src/wire/protocol/messages.ts';
-import { entries } from '../support/entry-arbitraries.ts';
-import { failure, peerMessage, reply, request } from '../support/wire-arbitraries.ts';
+import { entries } from '../support/generators/entry-arbitraries.ts';
+import { failure, peerMessage, reply, request } from '../support/generators/wire-arbitraries.ts';
 import { oneOf, type Target } from './target.ts';
 
 const { clientMessage, unaryRequest, serverMessage, peerBatch } = compiledCodecs;

@@ -9,10 +9,10 @@ import { Namespaces } from '../../lab/chaos/os/namespaces.ts';
 import { connect } from '../../src/client/index.ts';
 import { LINEARIZABLE_GET } from '../../src/wire/protocol/reads.ts';
 import { itIf, passThrough, underLoad } from '../support/faults.ts';
-import { keysOf } from '../support/load.ts';
+import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
+import { keysOf } from '../support/generators/load.ts';
 import { eventually, ledBy, type ProcessCluster, prepareCluster } from '../support/processes.ts';
 import { RawSession } from '../support/raw-session.ts';
-import { expectEqualReplicas } from '../support/replicas.ts';
 
 const PARTITIONS = 6;
 const NAMES = ['router', 'n1', 'n2', 'n3'];

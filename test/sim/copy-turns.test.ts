@@ -7,7 +7,7 @@ import { rawRequest } from '../../lab/chaos/workload/raw-request.ts';
 import { partitionOf } from '../../src/common/hash.ts';
 import { MOVE_BYTES_MIN, SNAPSHOT_CHUNK_BYTES } from '../../src/common/limits.ts';
 import { Cluster, drawShape } from './cluster.ts';
-import type { SimNode } from './sim-node.ts';
+import type { SimNode } from './servers/sim-node.ts';
 import { World } from './world.ts';
 
 const SHAPE = {

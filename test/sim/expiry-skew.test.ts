@@ -4,7 +4,7 @@
  */
 import { expect, it } from 'vitest';
 import { LINEARIZABLE_GET } from '../../src/wire/protocol/reads.ts';
-import { Bench } from '../support/sim-bench.ts';
+import { Bench } from '../support/fixtures/sim-bench.ts';
 
 const TTL_MS = 6_000;
 /** What looking, proposing and committing take, the simulation's slow ticks included, ms. */

@@ -3,8 +3,8 @@
  * snapshot whose following entries were gone by the time it is installed would be followed by another one, for ever.
  */
 import { expect, it } from 'vitest';
+import { describeKey, judge } from './checks/history.ts';
 import { Cluster, drawShape } from './cluster.ts';
-import { describeKey, judge } from './history.ts';
 import { World } from './world.ts';
 
 const SHAPE = {

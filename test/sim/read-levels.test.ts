@@ -1,8 +1,8 @@
 /** What docs/CONSISTENCY.md says of each level of reads beside its guarantee: who answers while the network is split or voters are away. */
 import { describe, expect, it } from 'vitest';
 import { LINEARIZABLE_GET, QUORUM_GET } from '../../src/wire/protocol/reads.ts';
-import { type Asked, Bench, STALE, session, told } from '../support/sim-bench.ts';
-import type { SimNode } from './sim-node.ts';
+import { type Asked, Bench, STALE, session, told } from '../support/fixtures/sim-bench.ts';
+import type { SimNode } from './servers/sim-node.ts';
 
 const OTHER = 'other';
 

@@ -1,7 +1,7 @@
 /** Damaged blocks of the store give no wrong answer and are mended; and the checks would tell if a store hid them. */
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { BadBlocks } from './bad-blocks.ts';
-import { weightsOf } from './nemesis.ts';
+import { BadBlocks } from './faults/bad-blocks.ts';
+import { weightsOf } from './faults/nemesis.ts';
 import { type SimulationOptions, simulate } from './run.ts';
 import { onlyFaults } from './shrink.ts';
 

@@ -6,12 +6,12 @@
  */
 import { partitionOf } from '../../src/common/hash.ts';
 import { MOVE_BYTES_MIN } from '../../src/common/limits.ts';
+import { describeKey, judge } from './checks/history.ts';
+import { isRanged } from './clients/range-readers.ts';
+import type { WorkloadClient } from './clients/workload.ts';
+import { DEFAULT_READ, SINGLE } from './clients/workload.ts';
 import { Cluster, type ClusterShape, drawShape } from './cluster.ts';
-import { describeKey, judge } from './history.ts';
-import { type FaultWeights, Nemesis, type PlannedFault, planFaults, weightsOf } from './nemesis.ts';
-import { isRanged } from './range-readers.ts';
-import type { WorkloadClient } from './workload.ts';
-import { DEFAULT_READ, SINGLE } from './workload.ts';
+import { type FaultWeights, Nemesis, type PlannedFault, planFaults, weightsOf } from './faults/nemesis.ts';
 import { SimulationFailure, World } from './world.ts';
 
 /** What a run is made of; everything has a default. Times in virtual ms. */

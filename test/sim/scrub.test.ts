@@ -6,9 +6,9 @@ import { describe, expect, it } from 'vitest';
 import { partitionOf } from '../../src/common/hash.ts';
 import { encodeValue, storeKey, TABLE_VALUES, userKey } from '../../src/node/core/state/layout.ts';
 import type { PartitionScrub } from '../../src/wire/protocol/messages.ts';
+import { DEFAULT_READ, SINGLE } from './clients/workload.ts';
 import { Cluster, drawShape } from './cluster.ts';
-import type { SimNode } from './sim-node.ts';
-import { DEFAULT_READ, SINGLE } from './workload.ts';
+import type { SimNode } from './servers/sim-node.ts';
 import { World } from './world.ts';
 
 interface Target {

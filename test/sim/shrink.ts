@@ -2,7 +2,7 @@
  * Makes a failing run smaller: fewer faults and fewer clients while the same check fails. It tries runs, nothing else;
  * dropping a fault leaves the others as they were planned, but not the luck of the network, so it is a search.
  */
-import { FAULT_WEIGHTS } from './nemesis.ts';
+import { FAULT_WEIGHTS } from './faults/nemesis.ts';
 import { type SimulationOptions, simulate } from './run.ts';
 import { SimulationFailure } from './world.ts';
 

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { DiskError, DiskFile } from '../../src/common/disk/disk.ts';
 import { createRandom } from '../../src/common/random.ts';
-import { SimDisk } from '../support/sim-disk.ts';
+import { SimDisk } from '../support/doubles/sim-disk.ts';
 
 /** Virtual time in the simplest form: a queue that is run by hand. */
 function machine(seed: number) {

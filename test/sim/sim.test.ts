@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { FAULT_KINDS, FAULT_WEIGHTS, planFaults } from './nemesis.ts';
+import { FAULT_KINDS, FAULT_WEIGHTS, planFaults } from './faults/nemesis.ts';
 import { simulate } from './run.ts';
 import { checkOf, onlyFaults, shrink } from './shrink.ts';
 import { SimulationFailure } from './world.ts';

@@ -2,7 +2,7 @@
  * What many seeds did together: operations, faults that bit by kind, and how often each path of the protocol was taken. A
  * simulation that stops injuring proves nothing, so a path that is never taken is a finding.
  */
-import { FAULT_KINDS, type FaultKind, weightsOf } from './nemesis.ts';
+import { FAULT_KINDS, type FaultKind, weightsOf } from './faults/nemesis.ts';
 
 /** What one seed did; `counts` are pairs, so that they can be sent between processes. */
 export interface SeedResult {

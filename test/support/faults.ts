@@ -7,7 +7,7 @@ import { expect, it } from 'vitest';
 import type { ProcessCluster } from '../../lab/chaos/cluster/process-cluster.ts';
 import type { ActiveFault, FaultDriver } from '../../lab/chaos/faults/fault.ts';
 import { createRandom } from '../../src/common/random.ts';
-import { Load, type LoadOptions } from './load.ts';
+import { Load, type LoadOptions } from './generators/load.ts';
 
 /** How often a test of faults is made again after the first time. */
 export const REPEATS = Math.max(1, Number(process.env.RINGKEEP_FAULT_TIMES ?? 1)) - 1;

@@ -14,7 +14,7 @@ import { methods } from '../../src/wire/codecs/services.ts';
 import { makeHello } from '../../src/wire/protocol/handshake.ts';
 import type { ClientMessage, Request, ServerMessage } from '../../src/wire/protocol/messages.ts';
 import { LINEARIZABLE_GET } from '../../src/wire/protocol/reads.ts';
-import { grpcFrame } from './garbage.ts';
+import { grpcFrame } from './generators/garbage.ts';
 import { nameOf, openingWrite, RawSession } from './raw-session.ts';
 
 /** What a flood was told. */

@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import { listen } from '../../../test/support/wire.ts';
+import { listen } from '../../../test/support/fixtures/wire.ts';
 import { MOVE_SETTINGS } from '../../common/topology.ts';
 import type { MovesReply, MovesRequest } from '../../wire/protocol/messages.ts';
 import { drained, drainedText } from './members.ts';

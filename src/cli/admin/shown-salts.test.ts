@@ -1,5 +1,5 @@
 import { afterEach, expect, it } from 'vitest';
-import { listen, recorder } from '../../../test/support/wire.ts';
+import { listen, recorder } from '../../../test/support/fixtures/wire.ts';
 import type { WireServer } from '../../wire/server/server.ts';
 import { askSalts, saltsTable, showSalts } from './shown-salts.ts';
 

@@ -1,5 +1,4 @@
 import { describe, expect, it } from 'vitest';
-import { clientFor, endOf, errorOf } from '../../../test/support/client-fixtures.ts';
 import {
   nodeRecord,
   partitionRecord,
@@ -7,7 +6,8 @@ import {
   ScriptedNetwork,
   ScriptedServer,
   topologyOf,
-} from '../../../test/support/client-network.ts';
+} from '../../../test/support/doubles/client-network.ts';
+import { clientFor, endOf, errorOf } from '../../../test/support/fixtures/client-fixtures.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { partitionOf } from '../../common/hash.ts';
 import type { HotReply, Receipt, Reply, Request, StatusReply } from '../../wire/protocol/messages.ts';

@@ -3,8 +3,8 @@
  * early.
  */
 import { describe, expect, it } from 'vitest';
-import { clientFor, errorOf } from '../../../test/support/client-fixtures.ts';
-import { ScriptedNetwork, ScriptedServer, StoreModel } from '../../../test/support/client-network.ts';
+import { ScriptedNetwork, ScriptedServer, StoreModel } from '../../../test/support/doubles/client-network.ts';
+import { clientFor, errorOf } from '../../../test/support/fixtures/client-fixtures.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import type { HistoryEvent } from '../../common/history.ts';
 import { toJson } from '../../common/text.ts';

@@ -1,7 +1,7 @@
 /** Conditions, times to live and `update` as callers see them, over the in-memory wire. */
 import { describe, expect, it } from 'vitest';
-import { clientFor, errorOf } from '../../../test/support/client-fixtures.ts';
-import { ScriptedNetwork, ScriptedServer, StoreModel } from '../../../test/support/client-network.ts';
+import { ScriptedNetwork, ScriptedServer, StoreModel } from '../../../test/support/doubles/client-network.ts';
+import { clientFor, errorOf } from '../../../test/support/fixtures/client-fixtures.ts';
 import type { HistoryEvent } from '../../common/history.ts';
 import { TTL_MS_MAX } from '../../common/limits.ts';
 

@@ -1,6 +1,5 @@
 /** Read levels as callers see them: what is asked of whom, and second attempts beside slow ones, over the in-memory wire. */
 import { describe, expect, it } from 'vitest';
-import { clientFor, endOf, errorOf, until } from '../../../test/support/client-fixtures.ts';
 import {
   nodeRecord,
   partitionRecord,
@@ -10,7 +9,8 @@ import {
   ScriptedServer,
   StoreModel,
   topologyOf,
-} from '../../../test/support/client-network.ts';
+} from '../../../test/support/doubles/client-network.ts';
+import { clientFor, endOf, errorOf, until } from '../../../test/support/fixtures/client-fixtures.ts';
 import type { HistoryEvent } from '../../common/history.ts';
 import type { Request } from '../../wire/protocol/messages.ts';
 import type { ReadOptions } from '../calls/options.ts';

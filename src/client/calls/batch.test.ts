@@ -1,8 +1,8 @@
 /** Batches and idempotency keys as callers see them, over the in-memory wire. */
 import { describe, expect, it } from 'vitest';
-import { clientFor, errorOf } from '../../../test/support/client-fixtures.ts';
-import { ScriptedNetwork, ScriptedServer } from '../../../test/support/client-network.ts';
-import { receiptReply } from '../../../test/support/wire.ts';
+import { ScriptedNetwork, ScriptedServer } from '../../../test/support/doubles/client-network.ts';
+import { clientFor, errorOf } from '../../../test/support/fixtures/client-fixtures.ts';
+import { receiptReply } from '../../../test/support/fixtures/wire.ts';
 import type { HistoryEvent } from '../../common/history.ts';
 import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX, IDEMPOTENCY_KEY_BYTES_MAX } from '../../common/limits.ts';
 import type { Receipt, Request } from '../../wire/protocol/messages.ts';

@@ -1,14 +1,14 @@
 /** Bursts of calls against a router that answers at a given rate, on virtual time. */
 import { getEventListeners } from 'node:events';
 import { describe, expect, it, vi } from 'vitest';
-import { clientFor, endOf } from '../../../test/support/client-fixtures.ts';
 import {
   refusal,
   ScriptedNetwork,
   ScriptedServer,
   StoreModel,
-} from '../../../test/support/client-network.ts';
-import { settle, useVirtualTime } from '../../../test/support/virtual-time.ts';
+} from '../../../test/support/doubles/client-network.ts';
+import { settle, useVirtualTime } from '../../../test/support/doubles/virtual-time.ts';
+import { clientFor, endOf } from '../../../test/support/fixtures/client-fixtures.ts';
 import type { RingkeepError } from '../../common/errors.ts';
 import { CLIENT_AT_ONCE, REQUEST_TIMEOUT_MS } from '../../common/limits.ts';
 import type { RingkeepClient } from '../api/client.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { nodeRecord, partitionRecord, topologyOf } from '../../../test/support/client-network.ts';
+import { nodeRecord, partitionRecord, topologyOf } from '../../../test/support/doubles/client-network.ts';
 import { TopologyView } from './cluster-view.ts';
 
 const NODES = [nodeRecord('n1'), nodeRecord('n2'), nodeRecord('n3')];

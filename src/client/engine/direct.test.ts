@@ -2,7 +2,6 @@
  * Direct mode over the in-memory wire: leaders found by topology and by hints, without routers if need be.
  */
 import { describe, expect, it } from 'vitest';
-import { clientFor, endOf, until } from '../../../test/support/client-fixtures.ts';
 import {
   nodeRecord,
   partitionRecord,
@@ -11,7 +10,8 @@ import {
   ScriptedServer,
   StoreModel,
   topologyOf,
-} from '../../../test/support/client-network.ts';
+} from '../../../test/support/doubles/client-network.ts';
+import { clientFor, endOf, until } from '../../../test/support/fixtures/client-fixtures.ts';
 import { partitionOf } from '../../common/hash.ts';
 import type { ConnectOptions } from '../api/connect-options.ts';
 

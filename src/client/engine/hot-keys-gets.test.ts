@@ -1,6 +1,5 @@
 /** Gets of salted keys as a client sends them: to home or a copy, home again at once, and beside a slow one elsewhere. */
 import { describe, expect, it } from 'vitest';
-import { clientFor, endOf, errorOf, until } from '../../../test/support/client-fixtures.ts';
 import {
   nodeRecord,
   partitionRecord,
@@ -9,7 +8,8 @@ import {
   ScriptedNetwork,
   ScriptedServer,
   topologyOf,
-} from '../../../test/support/client-network.ts';
+} from '../../../test/support/doubles/client-network.ts';
+import { clientFor, endOf, errorOf, until } from '../../../test/support/fixtures/client-fixtures.ts';
 import { partitionOf } from '../../common/hash.ts';
 import type { Reply, Request } from '../../wire/protocol/messages.ts';
 import type { RingkeepClient } from '../api/client.ts';

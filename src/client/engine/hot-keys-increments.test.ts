@@ -1,6 +1,5 @@
 /** Increments of salted counters as a client sends them: to any part of the counter, each attempt to the same one, and home once that is closed. */
 import { describe, expect, it } from 'vitest';
-import { clientFor, errorOf, until } from '../../../test/support/client-fixtures.ts';
 import {
   nodeRecord,
   partitionRecord,
@@ -8,7 +7,8 @@ import {
   ScriptedNetwork,
   ScriptedServer,
   topologyOf,
-} from '../../../test/support/client-network.ts';
+} from '../../../test/support/doubles/client-network.ts';
+import { clientFor, errorOf, until } from '../../../test/support/fixtures/client-fixtures.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { partitionOf } from '../../common/hash.ts';
 import { SALT_PROTOCOL } from '../../common/limits.ts';

@@ -5,14 +5,14 @@
  * depends on timers as well.
  */
 import { describe, expect, it } from 'vitest';
-import { clientFor } from '../../../test/support/client-fixtures.ts';
 import {
   refusal,
   ScriptedNetwork,
   ScriptedServer,
   type ScriptedSession,
   StoreModel,
-} from '../../../test/support/client-network.ts';
+} from '../../../test/support/doubles/client-network.ts';
+import { clientFor } from '../../../test/support/fixtures/client-fixtures.ts';
 import { type Outcome, RingkeepError } from '../../common/errors.ts';
 import type { HistoryEvent } from '../../common/history.ts';
 import { createRandom, type Random } from '../../common/random.ts';

@@ -3,14 +3,14 @@
  * scripts request by request. Timeouts are short, but nothing is asserted about speed.
  */
 import { describe, expect, it } from 'vitest';
-import { clientFor, endOf, errorOf, until } from '../../../test/support/client-fixtures.ts';
 import {
   refusal,
   ScriptedNetwork,
   ScriptedServer,
   type ScriptedSession,
   StoreModel,
-} from '../../../test/support/client-network.ts';
+} from '../../../test/support/doubles/client-network.ts';
+import { clientFor, endOf, errorOf, until } from '../../../test/support/fixtures/client-fixtures.ts';
 import type { HistoryEvent } from '../../common/history.ts';
 import type { Request } from '../../wire/protocol/messages.ts';
 import type { ConnectOptions } from '../api/connect-options.ts';

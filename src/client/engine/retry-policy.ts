@@ -1,6 +1,6 @@
 /**
- * When and how soon a failed attempt is repeated: the pure half of the only retry loop there is. It
- * classifies codes, computes delays and keeps the retry budget; it knows nothing of operations, sessions or
+ * When and how soon a failed attempt is repeated: the pure half of the only retry loop there is (runner.ts and
+ * attempts.ts are the other). It classifies codes, computes delays and keeps the retry budget; it knows nothing of operations, sessions or
  * time, which are passed in.
  * INVARIANT: a delay is never shorter than the server's `retryAfterMs`.
  * INVARIANT: over any stretch of t seconds with n first attempts, at most `budgetBurst + t * budgetPerSecond

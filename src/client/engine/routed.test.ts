@@ -1,7 +1,7 @@
 /** Routed mode over the in-memory wire: which router is used, and what happens when it is not there. */
 import { describe, expect, it } from 'vitest';
-import { clientFor, endOf, errorOf, until } from '../../../test/support/client-fixtures.ts';
-import { ScriptedNetwork, ScriptedServer, StoreModel } from '../../../test/support/client-network.ts';
+import { ScriptedNetwork, ScriptedServer, StoreModel } from '../../../test/support/doubles/client-network.ts';
+import { clientFor, endOf, errorOf, until } from '../../../test/support/fixtures/client-fixtures.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import type { ConnectOptions } from '../api/connect-options.ts';
 

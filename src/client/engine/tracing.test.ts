@@ -8,13 +8,13 @@ import { readFileSync } from 'node:fs';
 import { inspect } from 'node:util';
 import { compileFunction } from 'node:vm';
 import { afterEach, describe, expect, it } from 'vitest';
-import { clientFor, endOf, errorOf, until } from '../../../test/support/client-fixtures.ts';
 import {
   refusal,
   ScriptedNetwork,
   ScriptedServer,
   StoreModel,
-} from '../../../test/support/client-network.ts';
+} from '../../../test/support/doubles/client-network.ts';
+import { clientFor, endOf, errorOf, until } from '../../../test/support/fixtures/client-fixtures.ts';
 import type { AttemptTrace, OperationTrace, RetryTrace } from './tracing.ts';
 
 const PARENT = '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01';

@@ -1,14 +1,14 @@
 /** Leases as their holders see them, on virtual time over the in-memory wire: renewed, lost in time, given back. */
 import { describe, expect, it, vi } from 'vitest';
-import { clientFor, endOf, errorOf } from '../../../test/support/client-fixtures.ts';
 import {
   refusal,
   type Script,
   ScriptedNetwork,
   ScriptedServer,
   StoreModel,
-} from '../../../test/support/client-network.ts';
-import { inTime, pass, useVirtualTime } from '../../../test/support/virtual-time.ts';
+} from '../../../test/support/doubles/client-network.ts';
+import { inTime, pass, useVirtualTime } from '../../../test/support/doubles/virtual-time.ts';
+import { clientFor, endOf, errorOf } from '../../../test/support/fixtures/client-fixtures.ts';
 import { LEASE_TTL_MS, LEASE_TTL_MS_MAX } from '../../common/limits.ts';
 import type { ConnectOptions } from '../api/connect-options.ts';
 

@@ -3,14 +3,14 @@
  * once a holder has written, no earlier one does. Seeded; time is virtual.
  */
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { clientFor } from '../../../test/support/client-fixtures.ts';
 import {
   type Script,
   ScriptedNetwork,
   ScriptedServer,
   StoreModel,
-} from '../../../test/support/client-network.ts';
-import { inTime, useVirtualTime } from '../../../test/support/virtual-time.ts';
+} from '../../../test/support/doubles/client-network.ts';
+import { inTime, useVirtualTime } from '../../../test/support/doubles/virtual-time.ts';
+import { clientFor } from '../../../test/support/fixtures/client-fixtures.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { createRandom, type Random } from '../../common/random.ts';
 import type { RingkeepClient } from '../api/client.ts';

@@ -3,14 +3,14 @@
  * refuses once the lock is gone, whatever its holder believes.
  */
 import { describe, expect, it } from 'vitest';
-import { clientFor, endOf, errorOf } from '../../../test/support/client-fixtures.ts';
 import {
   type Script,
   ScriptedNetwork,
   ScriptedServer,
   StoreModel,
-} from '../../../test/support/client-network.ts';
-import { inTime, pass, settle, useVirtualTime } from '../../../test/support/virtual-time.ts';
+} from '../../../test/support/doubles/client-network.ts';
+import { inTime, pass, settle, useVirtualTime } from '../../../test/support/doubles/virtual-time.ts';
+import { clientFor, endOf, errorOf } from '../../../test/support/fixtures/client-fixtures.ts';
 import { hashTag } from '../../common/hash.ts';
 import type { HistoryEvent } from '../../common/history.ts';
 import { BATCH_DEPENDING_MAX, BATCH_OPERATIONS_MAX } from '../../common/limits.ts';

@@ -4,8 +4,8 @@
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { errorOf } from '../../../test/support/client-fixtures.ts';
-import { clientOf, RangeModel } from '../../../test/support/range-model.ts';
+import { clientOf, RangeModel } from '../../../test/support/doubles/range-model.ts';
+import { errorOf } from '../../../test/support/fixtures/client-fixtures.ts';
 import { partitionOf } from '../../common/hash.ts';
 import { createRandom } from '../../common/random.ts';
 import type { RangeOptions } from './range.ts';

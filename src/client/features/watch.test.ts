@@ -5,9 +5,9 @@
 
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { clientFor, errorOf, until } from '../../../test/support/client-fixtures.ts';
-import { refusal, ScriptedNetwork } from '../../../test/support/client-network.ts';
-import { clientOf, RangeModel } from '../../../test/support/range-model.ts';
+import { refusal, ScriptedNetwork } from '../../../test/support/doubles/client-network.ts';
+import { clientOf, RangeModel } from '../../../test/support/doubles/range-model.ts';
+import { clientFor, errorOf, until } from '../../../test/support/fixtures/client-fixtures.ts';
 import { partitionOf } from '../../common/hash.ts';
 import type { HistoryEvent } from '../../common/history.ts';
 import { createRandom, type Random } from '../../common/random.ts';

@@ -84,7 +84,7 @@ export class ReplicaDriver {
         assert(ofEpoch === null, 'one leader per epoch');
         return follower.onAppend(from, epoch, message.append!);
       case 'appendReply':
-        if (ofEpoch?.leader.onAppendReply(from.id, message.appendReply!)) ofEpoch.writes.acknowledge();
+        if (ofEpoch?.leader.onAppendReply(from.id, message.appendReply!)) ofEpoch.writes.acknowledgeFsynced();
         return;
       case 'confirm':
         return follower.onConfirm(from, epoch, message.confirm!);
@@ -123,7 +123,7 @@ export class ReplicaDriver {
   onDurable(): void {
     this.replica.onDurable();
     this.leadership?.leader.advanceCommit();
-    this.leadership?.writes.acknowledge();
+    this.leadership?.writes.acknowledgeFsynced();
   }
 
   tick(): void {

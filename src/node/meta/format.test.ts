@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { SimDisk } from '../../../test/support/sim-disk.ts';
-import { Machine, meta } from '../../../test/support/wal-machine.ts';
+import { SimDisk } from '../../../test/support/doubles/sim-disk.ts';
+import { Machine, meta } from '../../../test/support/fixtures/wal-machine.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { createRandom } from '../../common/random.ts';
 import { mendFormat, openFormat } from './format.ts';

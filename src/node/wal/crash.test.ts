@@ -5,7 +5,7 @@
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { Machine, meta, payload, seeded } from '../../../test/support/wal-machine.ts';
+import { Machine, meta, payload, seeded } from '../../../test/support/fixtures/wal-machine.ts';
 import type { RecoveredReplica, ReplicaMeta, WalAppend } from './contract.ts';
 import type { OpenedWal } from './wal.ts';
 

@@ -4,8 +4,8 @@
  * served.
  */
 import { describe, expect, test } from 'vitest';
-import { SimDisk } from '../../../test/support/sim-disk.ts';
-import { Clock, Machine, meta, payload, seeded } from '../../../test/support/wal-machine.ts';
+import { SimDisk } from '../../../test/support/doubles/sim-disk.ts';
+import { Clock, Machine, meta, payload, seeded } from '../../../test/support/fixtures/wal-machine.ts';
 import { dumpWal } from './dump.ts';
 import { decodeManifest } from './manifest.ts';
 import {

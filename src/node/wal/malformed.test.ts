@@ -1,6 +1,6 @@
 /** Files with right checksums over wrong contents are damage like any other: reported, never thrown. */
 import { expect, test } from 'vitest';
-import { Machine, meta, SALT } from '../../../test/support/wal-machine.ts';
+import { Machine, meta, SALT } from '../../../test/support/fixtures/wal-machine.ts';
 import { crc32c } from '../../common/crc32c.ts';
 import { dumpWal } from './dump.ts';
 import { decodeManifest, encodeManifest } from './manifest.ts';

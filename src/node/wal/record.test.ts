@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { meta } from '../../../test/support/wal-machine.ts';
+import { meta } from '../../../test/support/fixtures/wal-machine.ts';
 import { crc32c } from '../../common/crc32c.ts';
 import { decodeManifest, encodeManifest } from './manifest.ts';
 import {

@@ -3,7 +3,7 @@
  * that change meanwhile, and a crash at every point between the first copy and the end of the cut.
  */
 import { describe, expect, test } from 'vitest';
-import { Machine, meta, payload } from '../../../test/support/wal-machine.ts';
+import { Machine, meta, payload } from '../../../test/support/fixtures/wal-machine.ts';
 import type { WriterOptions } from './writer.ts';
 
 const BUSY = 1;

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { Machine, meta, payload } from '../../../test/support/wal-machine.ts';
+import { Machine, meta, payload } from '../../../test/support/fixtures/wal-machine.ts';
 import { MANIFEST_NAME } from './manifest.ts';
 import { segmentSeed, TYPE_MARK } from './record.ts';
 import { RESERVE_NAME } from './recovery.ts';

@@ -1,6 +1,6 @@
 import { deflateSync } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
-import { Machine } from '../../../test/support/wal-machine.ts';
+import { Machine } from '../../../test/support/fixtures/wal-machine.ts';
 import { SpaceReserve } from './space.ts';
 import { WAL_DEFAULTS } from './wal.ts';
 

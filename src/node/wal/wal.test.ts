@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { Machine, meta, payload } from '../../../test/support/wal-machine.ts';
+import { Machine, meta, payload } from '../../../test/support/fixtures/wal-machine.ts';
 
 describe('wal', () => {
   test('recovers what was durable and goes on with the next lsn', () => {

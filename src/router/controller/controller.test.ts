@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { ScriptedCluster } from '../../../test/support/scripted-cluster.ts';
+import { ScriptedCluster } from '../../../test/support/doubles/scripted-cluster.ts';
 import { parseReplicaId } from '../../common/replica-id.ts';
 import { bootstrapRecord } from './state/record-rules.ts';
 

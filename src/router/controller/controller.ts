@@ -9,7 +9,7 @@ import { assert } from '../../common/errors.ts';
 import type { Random } from '../../common/random.ts';
 import type { AckDefaults, NodeRecord, PartitionRecord, Topology } from '../../common/topology.ts';
 import type { AckName, Heartbeat, ReplicaReport, SealReply } from '../../wire/protocol/index.ts';
-import { requestAck, stepAcks } from './acks.ts';
+import { requestAck, stepAcks } from './ack-defaults.ts';
 import { adopt, hearNode } from './adoption.ts';
 import { type Formation, stepFormation } from './formation/index.ts';
 import { balanceLeaders, drainLeaders, takeSealReply } from './leaders/index.ts';

@@ -3,7 +3,7 @@
  * this one has to go on with what that one leaves. The rules here are frozen copies of that version's; they are not to follow ours.
  */
 import { describe, expect, it } from 'vitest';
-import { ScriptedCluster } from '../../../test/support/scripted-cluster.ts';
+import { ScriptedCluster } from '../../../test/support/doubles/scripted-cluster.ts';
 import type { NodeRecord } from '../../common/topology.ts';
 import type { ClusterRecord, StoreEntry } from './state/store-entries.ts';
 

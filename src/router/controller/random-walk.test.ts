@@ -1,5 +1,5 @@
 import { it } from 'vitest';
-import { ScriptedCluster } from '../../../test/support/scripted-cluster.ts';
+import { ScriptedCluster } from '../../../test/support/doubles/scripted-cluster.ts';
 import { createRandom, type Random } from '../../common/random.ts';
 
 const SEEDS = Number(process.env.RINGKEEP_WALKS ?? 8);

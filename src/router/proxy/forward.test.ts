@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { putRequest } from '../../../test/support/wire.ts';
+import { putRequest } from '../../../test/support/fixtures/wire.ts';
 import type { Request } from '../../wire/protocol/messages.ts';
 import { detach, FORWARDS_MAX, forwardAgain } from './forward.ts';
 import { createForward } from './proxy.ts';

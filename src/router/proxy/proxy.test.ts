@@ -8,8 +8,8 @@ import {
   put,
   refusal,
   type ScriptedNodeServer,
-} from '../../../test/support/router.ts';
-import { receiptReply, until } from '../../../test/support/wire.ts';
+} from '../../../test/support/fixtures/router.ts';
+import { receiptReply, until } from '../../../test/support/fixtures/wire.ts';
 import type { Request } from '../../wire/protocol/messages.ts';
 import { QUORUM_GET } from '../../wire/protocol/reads.ts';
 import { FORWARDS_MAX } from './forward.ts';

@@ -1,7 +1,7 @@
 /** Gets of salted keys through a router, over real connections to scripted nodes. */
 import { afterEach, expect, it } from 'vitest';
-import { found, get, ProxyUnderTest, put, refusal } from '../../../test/support/router.ts';
-import { receiptReply, until } from '../../../test/support/wire.ts';
+import { found, get, ProxyUnderTest, put, refusal } from '../../../test/support/fixtures/router.ts';
+import { receiptReply, until } from '../../../test/support/fixtures/wire.ts';
 import { SALT_PROTOCOL } from '../../common/limits.ts';
 import type { Reply, Request } from '../../wire/protocol/messages.ts';
 import { QUORUM_GET } from '../../wire/protocol/reads.ts';

@@ -7,8 +7,8 @@ import {
   put,
   refusal,
   type ScriptedNodeServer,
-} from '../../../test/support/router.ts';
-import { until, valueReply } from '../../../test/support/wire.ts';
+} from '../../../test/support/fixtures/router.ts';
+import { until, valueReply } from '../../../test/support/fixtures/wire.ts';
 import type { Reply, Request } from '../../wire/protocol/messages.ts';
 import { QUORUM_GET } from '../../wire/protocol/reads.ts';
 import { FLIGHTS_MAX } from './single-flight.ts';

@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import { until as untilIn } from '../../../test/support/wire.ts';
+import { until as untilIn } from '../../../test/support/fixtures/wire.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import type { NodeRecord, PartitionRecord, Topology } from '../../common/topology.ts';
 import type { ScrubOrder } from '../../wire/protocol/admin-calls.ts';

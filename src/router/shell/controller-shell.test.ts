@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import { until } from '../../../test/support/wire.ts';
+import { until } from '../../../test/support/fixtures/wire.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { silentLog } from '../../common/log.ts';
 import { createRandom } from '../../common/random.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { partitionRecord, topologyOf } from '../../../test/support/router.ts';
+import { partitionRecord, topologyOf } from '../../../test/support/fixtures/router.ts';
 import type { Topology } from '../../common/topology.ts';
 import type { TopologyPush } from '../../wire/protocol/contract.ts';
 import { makeHello } from '../../wire/protocol/handshake.ts';

@@ -11,7 +11,7 @@ import {
   request,
   uint32,
   uint64,
-} from '../../../test/support/wire-arbitraries.ts';
+} from '../../../test/support/generators/wire-arbitraries.ts';
 import type { ClientMessage, PeerBatch, Receipt, ServerMessage, UnaryRequest } from '../protocol/messages.ts';
 import { sizeOfPeerMessage, sizeOfReply, sizeOfRequest } from '../protocol/sizes.ts';
 import { compiledCodecs } from './compiled-codecs.ts';

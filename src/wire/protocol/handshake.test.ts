@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { IDENTITY } from '../../../test/support/wire.ts';
+import { IDENTITY } from '../../../test/support/fixtures/wire.ts';
 import { PROTOCOL_MAX, PROTOCOL_MIN } from '../../common/limits.ts';
 import { answerHello, makeHello, refuseOlder, refuseWelcome } from './handshake.ts';
 import type { Hello, Welcome } from './messages.ts';

@@ -3,7 +3,14 @@ import { createServer as createTcp } from 'node:net';
 import { Client, credentials, Metadata } from '@grpc/grpc-js';
 import { service as healthService } from 'grpc-health-check';
 import { afterEach, describe, expect, it } from 'vitest';
-import { listen, openClient, putRequest, receiptReply, recorder, until } from '../../../test/support/wire.ts';
+import {
+  listen,
+  openClient,
+  putRequest,
+  receiptReply,
+  recorder,
+  until,
+} from '../../../test/support/fixtures/wire.ts';
 import { methods } from '../codecs/services.ts';
 import type { Services } from '../protocol/contract.ts';
 import { makeHello } from '../protocol/handshake.ts';

@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import { IDENTITY, listen, until } from '../../../test/support/wire.ts';
+import { IDENTITY, listen, until } from '../../../test/support/fixtures/wire.ts';
 import type { RingkeepError } from '../../common/errors.ts';
 import type { Topology } from '../../common/topology.ts';
 import { grpcConnector } from '../dial/connections.ts';

@@ -10,7 +10,7 @@ import {
   type SeenClient,
   until,
   valueReply,
-} from '../../../test/support/wire.ts';
+} from '../../../test/support/fixtures/wire.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import type { KeyValueHandler } from '../protocol/contract.ts';
 import type { Hello } from '../protocol/messages.ts';

@@ -1,7 +1,14 @@
 import { connect } from 'node:http2';
 import { Client, credentials, Metadata, type ServiceError, status as Status } from '@grpc/grpc-js';
 import { afterEach, describe, expect, it } from 'vitest';
-import { listen, putRequest, receiptReply, recorder, until, valueReply } from '../../../test/support/wire.ts';
+import {
+  listen,
+  putRequest,
+  receiptReply,
+  recorder,
+  until,
+  valueReply,
+} from '../../../test/support/fixtures/wire.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { failureCodec } from '../codecs/compiled-codecs.ts';
 import { type Method, methods } from '../codecs/services.ts';

@@ -1,6 +1,6 @@
 /** Copies of a hot key in another partition: who answers, what waits for them, and who may not install any. */
 import { describe, expect, it } from 'vitest';
-import { type BenchNode, CoreBench } from '../../../../test/support/core-bench.ts';
+import { type BenchNode, CoreBench } from '../../../../test/support/fixtures/core-bench.ts';
 import { partitionOf } from '../../../common/hash.ts';
 import { createRandom } from '../../../common/random.ts';
 import type { Reply, Request } from '../../../wire/protocol/messages.ts';

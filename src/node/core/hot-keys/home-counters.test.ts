@@ -6,7 +6,7 @@ import {
   OTHER,
   SESSION_GET,
   saltedCounter,
-} from '../../../../test/support/counter-bench.ts';
+} from '../../../../test/support/fixtures/counter-bench.ts';
 import type { GetOperation, Receipt, Request } from '../../../wire/protocol/messages.ts';
 import { LINEARIZABLE_GET, QUORUM_GET } from '../../../wire/protocol/reads.ts';
 

@@ -1,6 +1,6 @@
 /** Session reads at a leader: what they wait for, and what is lost. */
 import { beforeEach, describe, expect, it } from 'vitest';
-import { CoreBench } from '../../../../test/support/core-bench.ts';
+import { CoreBench } from '../../../../test/support/fixtures/core-bench.ts';
 import type { GetOperation, SessionMark } from '../../../wire/protocol/messages.ts';
 
 let bench: CoreBench;

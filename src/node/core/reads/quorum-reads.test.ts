@@ -1,6 +1,6 @@
 /** Quorum reads while the voters are being changed: whose answers count. */
 import { expect, it } from 'vitest';
-import { type BenchNode, CoreBench } from '../../../../test/support/core-bench.ts';
+import { type BenchNode, CoreBench } from '../../../../test/support/fixtures/core-bench.ts';
 import { QUORUM_GET } from '../../../wire/protocol/reads.ts';
 
 /** A cluster of three with a value, and how to read it at the follower `a`: what it is told, `none` before. */

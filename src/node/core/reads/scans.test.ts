@@ -1,6 +1,6 @@
 /** Pages and read views at a leader, in moments that a simulation meets by chance only. */
 import { describe, expect, it } from 'vitest';
-import { CoreBench } from '../../../../test/support/core-bench.ts';
+import { CoreBench } from '../../../../test/support/fixtures/core-bench.ts';
 import { toLatin1 } from '../../../common/bytes.ts';
 import { READ_VIEW_IDLE_MS, READ_VIEWS_MAX } from '../../../common/limits.ts';
 import { createRandom } from '../../../common/random.ts';

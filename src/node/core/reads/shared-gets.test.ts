@@ -1,6 +1,6 @@
 /** Gets of one key that wait for the same moment: how often the store is read for them, and what they are told. */
 import { beforeEach, expect, it } from 'vitest';
-import { CoreBench } from '../../../../test/support/core-bench.ts';
+import { CoreBench } from '../../../../test/support/fixtures/core-bench.ts';
 import type { GetOperation } from '../../../wire/protocol/messages.ts';
 import { LINEARIZABLE_GET, QUORUM_GET } from '../../../wire/protocol/reads.ts';
 

@@ -1,6 +1,6 @@
 /** Watches at a leader, in moments that a simulation meets by chance only. */
 import { describe, expect, it } from 'vitest';
-import { CoreBench } from '../../../../test/support/core-bench.ts';
+import { CoreBench } from '../../../../test/support/fixtures/core-bench.ts';
 import { toLatin1 } from '../../../common/bytes.ts';
 import type { Reply, WatchOperation } from '../../../wire/protocol/messages.ts';
 

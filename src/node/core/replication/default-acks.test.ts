@@ -1,6 +1,6 @@
 /** Which level a write is acknowledged at that names none: looked up by the leader, in what it was last pushed. */
 import { beforeEach, describe, expect, it } from 'vitest';
-import { CoreBench } from '../../../../test/support/core-bench.ts';
+import { CoreBench } from '../../../../test/support/fixtures/core-bench.ts';
 import type { AckDefaults, AckLevel } from '../../../common/topology.ts';
 import type { Request } from '../../../wire/protocol/messages.ts';
 import { decodeEntry } from '../state/entry.ts';

@@ -1,7 +1,7 @@
 /** Limits of the deduplication table, at the limit and one beyond it: what a client is told when there is no room. */
 import { describe, expect, it } from 'vitest';
-import { CoreBench } from '../../../../test/support/core-bench.ts';
-import { MachineBench, put } from '../../../../test/support/machine-bench.ts';
+import { CoreBench } from '../../../../test/support/fixtures/core-bench.ts';
+import { MachineBench, put } from '../../../../test/support/fixtures/machine-bench.ts';
 import { SESSION_SEQUENCES_MAX, SESSIONS_MAX } from '../../../common/limits.ts';
 import type { Failure } from '../../../wire/protocol/messages.ts';
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { CoreBench } from '../../../../test/support/core-bench.ts';
+import { CoreBench } from '../../../../test/support/fixtures/core-bench.ts';
 import { SESSIONS_MAX } from '../../../common/limits.ts';
 import { makeReplicaId } from '../../../common/replica-id.ts';
 import type { GetOperation } from '../../../wire/protocol/messages.ts';

@@ -1,6 +1,6 @@
 /** The log time that a leader tells a client without a session. */
 import { expect, it } from 'vitest';
-import { CoreBench } from '../../../../test/support/core-bench.ts';
+import { CoreBench } from '../../../../test/support/fixtures/core-bench.ts';
 
 it('is not that of an old entry which a restarted leader decides again', () => {
   const bench = new CoreBench(['a', 'b', 'c']);

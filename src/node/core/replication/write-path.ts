@@ -1,7 +1,8 @@
 /**
  * Where a write is taken and acknowledged: from a client's request to an entry in the leader's log (`propose`), and from its
- * decision back to the reply (`decided`), or to what its client is told when the leader is deposed (`end`). The
- * acknowledgement level only decides when the reply leaves (docs/internals/protocol.md, "Writes").
+ * decision back to the reply (`decided`), or to what its client is told when the leader is deposed (`end`). The level
+ * decides when the reply leaves: `quorum` in `decided`; `leader`, which a failover may lose, and `all` in `acknowledgeFsynced`
+ * (docs/internals/protocol.md, "Writes").
  * INVARIANT: a request id has at most one undecided entry in this leader's log; a `leader` acknowledgement leaves only
  * for a blind write that is durable here, while a quorum has been heard from within the lease.
  */
@@ -310,7 +311,7 @@ export class WritePath {
   }
 
   /** More is durable, here or at another replica: answers the writes at `leader` and at `all` that have waited for it. */
-  acknowledge(): void {
+  acknowledgeFsynced(): void {
     if (this.#early.length > 0) this.#acknowledgeEarly();
     if (this.#all.length > 0) this.#acknowledgeAll();
   }

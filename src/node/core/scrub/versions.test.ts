@@ -3,7 +3,7 @@
  * undecided with a reason, and no good replica is called bad.
  */
 import { describe, expect, it } from 'vitest';
-import { type BenchNode, CoreBench } from '../../../../test/support/core-bench.ts';
+import { type BenchNode, CoreBench } from '../../../../test/support/fixtures/core-bench.ts';
 import type { PartitionScrub } from '../../../wire/protocol/messages.ts';
 import { encodeValue, storeKey, TABLE_VALUES, userKey } from '../state/layout.ts';
 

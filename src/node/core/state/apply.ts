@@ -1,6 +1,7 @@
 /**
  * What a client's write does to the values of its keys: conditions, counters, batches, idempotency keys. A function of the command,
- * its place in the log and the current values, so that every replica decides the same. A new condition is evaluated in `holds`.
+ * its place in the log and the current values, so that every replica decides the same. A new condition is evaluated in `holds`;
+ * `needsOf` fetches what it looks at, entry.ts encodes it (a new data format), and idempotency.ts takes it into the fingerprint.
  */
 
 import { assert, type ErrorCode } from '../../../common/errors.ts';

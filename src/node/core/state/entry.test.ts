@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { entries } from '../../../../test/support/entry-arbitraries.ts';
+import { entries } from '../../../../test/support/generators/entry-arbitraries.ts';
 import { touchedKeys } from './apply.ts';
 import {
   decodeEntry,

@@ -4,7 +4,7 @@
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { key, MachineBench } from '../../../../test/support/machine-bench.ts';
+import { key, MachineBench } from '../../../../test/support/fixtures/machine-bench.ts';
 import { toLatin1 } from '../../../common/bytes.ts';
 import { hashBytes } from '../../../common/native-hash.ts';
 import { type Command, type Condition, type KeyCommand, keyCommands } from './entry.ts';

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { increment, key, MachineBench, put } from '../../../../test/support/machine-bench.ts';
+import { increment, key, MachineBench, put } from '../../../../test/support/fixtures/machine-bench.ts';
 import { NO_CONDITION } from './entry.ts';
 import { storeKey, TABLE_VALUES } from './layout.ts';
 import type { WriteResult } from './result.ts';

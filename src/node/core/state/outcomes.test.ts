@@ -1,7 +1,7 @@
 /** The log and its outcomes against what the state machine has made of the log: after every entry they tell exactly what has changed. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { key, MachineBench } from '../../../../test/support/machine-bench.ts';
+import { key, MachineBench } from '../../../../test/support/fixtures/machine-bench.ts';
 import { toLatin1 } from '../../../common/bytes.ts';
 import { changesOf, type Wanted } from '../reads/changes.ts';
 import { rangeOf } from '../reads/key-range.ts';

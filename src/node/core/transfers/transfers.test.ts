@@ -1,6 +1,6 @@
 /** What a leader does for those who are being filled from it, and what it does not do. */
 import { describe, expect, it } from 'vitest';
-import { CoreBench } from '../../../../test/support/core-bench.ts';
+import { CoreBench } from '../../../../test/support/fixtures/core-bench.ts';
 import { DiskRoom } from './disk-room.ts';
 import { WalHolds } from './wal-holds.ts';
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { ScriptedCluster } from '../../../../test/support/scripted-cluster.ts';
+import { ScriptedCluster } from '../../../../test/support/doubles/scripted-cluster.ts';
 
 const THREE = ['n1', 'n2', 'n3'];
 

@@ -1,5 +1,6 @@
 /**
- * What happens when a leader dies: reserve a new epoch, seal the replicas, chooseLeader the one with the highest log, confirm it.
+ * What happens when a leader dies: reserve a new epoch, seal the replicas, choose the one with the highest log, confirm it.
+ * Committed writes survive it; those acknowledged at `leader` may not. Unanswered ones are sent again by src/client/engine/runner.ts.
  * What to do next follows from the confirmed record; only the Seal answers and the clocks are remembered here, so a controller
  * can stop and another take over at any point. A planned change ends here too: a failover that needs the old leader's answer.
  * INVARIANT: Seals are sent only for a reservation that the store has confirmed; a leader is recorded only after a quorum
@@ -144,7 +145,7 @@ export function confirmHeld(context: Context, state: PartitionState): boolean {
   return held;
 }
 
-/** One step of an epoch that has no leader yet: seal, wait for quorums and grace, chooseLeader. */
+/** One step of an epoch that has no leader yet: seal, wait for quorums and grace, choose the leader. */
 export function revoke(context: Context, state: PartitionState, now: number): void {
   const record = state.record!;
   if (record.epoch === 0 || (neverLed(record) && replaceLostUnled(context, record) !== null)) {
@@ -272,7 +273,7 @@ function awaitsOldLeader(context: Context, state: PartitionState, now: number, r
   return false;
 }
 
-/** The highest last (epoch, index) wins; ties go to whoever winsTie balance. */
+/** The highest last (epoch, index) wins; ties go to whoever makes for the better balance. */
 function chooseLeader(context: Context, state: PartitionState, replies: Replies): void {
   const record = state.record!;
   let best: { replica: Replica; reply: SealReply } | null = null;

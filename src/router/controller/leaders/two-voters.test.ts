@@ -1,7 +1,7 @@
 /** One of two voters is lost. The scripted cluster checks that no leader lacks a committed entry. */
 import { describe, expect, it } from 'vitest';
-import { ScriptedCluster } from '../../../../test/support/scripted-cluster.ts';
-import { stopLeading } from '../../../../test/support/scripted-node.ts';
+import { ScriptedCluster } from '../../../../test/support/doubles/scripted-cluster.ts';
+import { stopLeading } from '../../../../test/support/doubles/scripted-node.ts';
 
 /** One partition with some commits, and a voter on every node. */
 function formed(nodes = ['n1', 'n2']): { cluster: ScriptedCluster; leader: string; follower: string } {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { ScriptedCluster } from '../../../../test/support/scripted-cluster.ts';
+import { ScriptedCluster } from '../../../../test/support/doubles/scripted-cluster.ts';
 import { RingkeepError } from '../../../common/errors.ts';
 import type { MovesCall } from '../../../wire/protocol/admin-calls.ts';
 import type { MovesReply } from '../../../wire/protocol/messages.ts';

@@ -8,7 +8,7 @@ import {
   rebalanced,
   THREE,
   votersOn,
-} from '../../../../test/support/moves-lab.ts';
+} from '../../../../test/support/fixtures/moves-lab.ts';
 import type { PartitionRecord } from '../../../common/topology.ts';
 
 describe('a node that joins', () => {

@@ -9,7 +9,7 @@ import {
   plans,
   rebalanced,
   THREE,
-} from '../../../../test/support/moves-lab.ts';
+} from '../../../../test/support/fixtures/moves-lab.ts';
 import type { Controller } from '../controller.ts';
 
 const FIVE = [...THREE, 'n4', 'n5'];

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { ScriptedCluster } from '../../../../test/support/scripted-cluster.ts';
+import { ScriptedCluster } from '../../../../test/support/doubles/scripted-cluster.ts';
 import { LOG_END_LOST } from '../../../common/damage.ts';
 import type { Controller } from '../controller.ts';
 import type { Effects } from './effects.ts';

@@ -1,0 +1,97 @@
+/**
+ * A simulated client that reads ranges of keys and watches them: the production engine on virtual time, through routers or straight to the nodes. What is asked and
+ * what the answers mean is for scanner.ts and watcher.ts.
+ */
+
+import type { ScanPage } from '../../../src/client/calls/results.ts';
+import { createSpec } from '../../../src/client/calls/specs.ts';
+import { ClientReporter } from '../../../src/client/engine/events.ts';
+import { Operation } from '../../../src/client/engine/operation.ts';
+import { RETRY_DEFAULTS } from '../../../src/client/engine/retry-policy.ts';
+import { OperationRunner } from '../../../src/client/engine/runner.ts';
+import { asPage } from '../../../src/client/features/scan.ts';
+import { asChanges } from '../../../src/client/features/watch-feed.ts';
+import { NO_BYTES } from '../../../src/common/bytes.ts';
+import type { RingkeepError } from '../../../src/common/errors.ts';
+import type { Changes, ScanOperation, WatchOperation } from '../../../src/wire/protocol/messages.ts';
+import { guarded, simClock } from '../sim-clock.ts';
+import type { World } from '../world.ts';
+import { type DirectSurroundings, directTransport } from './direct-transport.ts';
+
+/** What such a client works with. */
+export interface RangeSurroundings extends DirectSurroundings {
+  readonly world: World;
+  /** Places of the routers that it goes through; none: it goes to the nodes. */
+  readonly routers: readonly string[];
+}
+
+const CONNECT_MS = 500;
+
+/** Asks one question at a time, or many. */
+export class RangeClient {
+  readonly id: string;
+  /** Questions without an answer. */
+  open = 0;
+  private readonly world: World;
+  private readonly runner: OperationRunner;
+
+  constructor(id: string, around: RangeSurroundings) {
+    const { world, sessions, routers, nodes } = around;
+    this.id = id;
+    this.world = world;
+    const isRouted = routers.length > 0;
+    const options = {
+      transport: isRouted ? sessions.connector(id) : directTransport(id, around),
+      reporter: new ClientReporter(undefined),
+      recorder: null,
+      retry: RETRY_DEFAULTS,
+      clientId: Buffer.from(`${id}-range-client`.slice(0, 16).padEnd(16)),
+      ackAllClientId: Buffer.from(`${id}-never-writes`.slice(0, 16).padEnd(16)),
+      connectTimeoutMs: CONNECT_MS,
+      operationsMax: 1_000,
+      operationBytesMax: 1_000_000,
+      clock: simClock(world, id),
+    };
+    const endpoints = isRouted ? routers : nodes.map((node) => node.id);
+    this.runner = new OperationRunner({ ...options, endpoints, mode: isRouted ? 'routed' : 'direct' });
+  }
+
+  /** Asks for a page; `done` is called once, with null for the page if there was an error. */
+  scan(
+    scan: ScanOperation,
+    timeoutMs: number,
+    done: (page: ScanPage | null, error: RingkeepError | null) => void,
+  ): void {
+    this.ask({ kind: 'scan', resultOf: asPage, scan, watch: null }, timeoutMs, done);
+  }
+
+  /** Asks for changes, likewise. */
+  watch(
+    watch: WatchOperation,
+    timeoutMs: number,
+    done: (changes: Changes | null, error: RingkeepError | null) => void,
+  ): void {
+    this.ask({ kind: 'watch', resultOf: asChanges, scan: null, watch }, timeoutMs, done);
+  }
+
+  private ask<T>(
+    asked: Pick<Operation['spec'], 'kind' | 'resultOf' | 'scan' | 'watch'>,
+    timeoutMs: number,
+    done: (result: T | null, error: RingkeepError | null) => void,
+  ): void {
+    const { world, id, runner } = this;
+    const deadline = world.now + timeoutMs;
+    const operation = new Operation({
+      ...createSpec(asked.kind, asked.resultOf, '', NO_BYTES, deadline),
+      ...asked,
+    });
+    const end = (result: T | null, error: RingkeepError | null): void => {
+      this.open -= 1;
+      done(result, error);
+    };
+    operation.resolve = (result) => end(result as T, null);
+    operation.reject = (error) => end(null, error);
+    this.open += 1;
+    guarded(world, id, () => runner.start(operation));
+  }
+}

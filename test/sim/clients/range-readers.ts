@@ -1,0 +1,47 @@
+/**
+ * Those who read and watch ranges of keys in a quarter of the seeds, with randomness of their own: a client that goes through routers and one that goes to
+ * the nodes, each with a scanner, and for every partition a watcher of either.
+ */
+import { createRandom } from '../../../src/common/random.ts';
+import type { World } from '../world.ts';
+import { RangeClient, type RangeSurroundings } from './range-client.ts';
+import { type ReaderSurroundings, Scanner } from './scanner.ts';
+import { Watcher } from './watcher.ts';
+
+/** Whether ranges are read in a seed: in one of four. */
+export function isRanged({ seed }: World): boolean {
+  return seed % 4 === 0;
+}
+
+/** All of them, in one simulation. */
+export class RangeReaders {
+  private readonly clients: RangeClient[] = [];
+  private readonly scanners: Scanner[] = [];
+  private readonly watchers: Watcher[] = [];
+
+  /** Begins to read; the cluster is formed. */
+  start(around: ReaderSurroundings & RangeSurroundings): void {
+    const { world, workload, routers } = around;
+    if (!isRanged(world)) return;
+    const random = createRandom(world.seed * 104_729);
+    for (const [id, places] of [['routed-reader', routers] as const, ['direct-reader', []] as const]) {
+      const client = new RangeClient(id, { ...around, routers: places });
+      this.clients.push(client);
+      this.scanners.push(new Scanner(client, around, random));
+      for (let partition = 0; partition < workload.partitions; partition += 1)
+        this.watchers.push(new Watcher(partition, client, around, random));
+    }
+  }
+
+  /** Nothing more is scanned, and watches end once they have been told what is committed up to these entries, by partition. */
+  finish(indexes: readonly number[]): void {
+    for (const scanner of this.scanners) scanner.stop();
+    for (const watcher of this.watchers) watcher.finish(indexes[watcher.partition]!);
+  }
+
+  /** Questions without an answer, and watches that have not ended. */
+  get open(): number {
+    const watching = this.watchers.filter(({ isOver }) => !isOver).length;
+    return this.clients.reduce((sum, client) => sum + client.open, watching);
+  }
+}

@@ -1,0 +1,497 @@
+/**
+ * An in-memory twin of the wire for client tests: servers by address that answer as a test scripts them, and
+ * a small model of one partitioned store with deduplication that they can share. Keeps the wire's contract:
+ * no handler is called from inside a call, exactly one end, credit is checked. It measures nothing and is no
+ * cluster.
+ */
+
+import { assert, RingkeepError } from '../../../src/common/errors.ts';
+import { partitionOf } from '../../../src/common/hash.ts';
+import { PROTOCOL_MAX } from '../../../src/common/limits.ts';
+import type { AckLevel, NodeRecord, PartitionRecord, Topology } from '../../../src/common/topology.ts';
+import type { Connector, RequestStreamHandlers, WatchHandlers } from '../../../src/wire/protocol/contract.ts';
+import { NO_DETAILS } from '../../../src/wire/protocol/failure.ts';
+import { answerHello } from '../../../src/wire/protocol/handshake.ts';
+import type {
+  BatchItem,
+  Failure,
+  Hello,
+  Receipt,
+  Reply,
+  Request,
+} from '../../../src/wire/protocol/messages.ts';
+
+function toHex(bytes: Uint8Array): string {
+  return Buffer.from(bytes).toString('hex');
+}
+
+/** A failure message; what is left out is empty. */
+export function failure(code: string, fields: Partial<Failure> = {}): Failure {
+  return { ...NO_DETAILS, code, outcome: 'not_applied', message: 'scripted', ...fields };
+}
+
+/** A last reply that is a failure. */
+export function refusal(request: Request, code: string, fields: Partial<Failure> = {}): Reply {
+  return { id: request.id, end: true, result: 'failure', failure: failure(code, fields) };
+}
+
+/** The server's end of one session. */
+export interface ScriptedSession {
+  readonly hello: Hello;
+  readonly clientId: string;
+  reply(...replies: Reply[]): void;
+  goaway(): void;
+  /** Breaks the connection. */
+  cut(): void;
+}
+
+/** What a server does with a request. */
+export type Script = (request: Request, session: ScriptedSession) => void;
+
+/** One address. */
+export class ScriptedServer {
+  readonly address: string;
+  readonly role: 'router' | 'node';
+  readonly nodeId: string;
+  clusterId = 'cluster-1';
+  /** What new sessions speak at most. */
+  protocolMax = PROTOCOL_MAX;
+  partitions = 8;
+  maxInFlight = 64;
+  valueBytesMax = 1024 * 1024;
+  /** Down: connections fail at once. Silent: they never get a welcome. */
+  state: 'up' | 'down' | 'silent' = 'up';
+  refuse: RingkeepError | null = null;
+  script: Script = () => {};
+  topology: Topology | null = null;
+  readonly requests: Request[] = [];
+  readonly cancels: number[] = [];
+  readonly sessions = new Set<ScriptedSession>();
+  readonly watchers = new Set<{ push(topology: Topology): void; cut(): void }>();
+
+  constructor(address: string, role: 'router' | 'node' = 'router', nodeId = '') {
+    this.address = address;
+    this.role = role;
+    this.nodeId = nodeId;
+  }
+
+  /** Breaks all connections and refuses new ones. */
+  stop(): void {
+    this.state = 'down';
+    for (const session of [...this.sessions]) session.cut();
+    for (const watcher of [...this.watchers]) watcher.cut();
+  }
+
+  /** Pushes a topology to all watchers, present and future. */
+  push(topology: Topology): void {
+    this.topology = topology;
+    for (const watcher of this.watchers) watcher.push(topology);
+  }
+}
+
+/** Servers by address, and the client's way to them. */
+export class ScriptedNetwork {
+  readonly #servers = new Map<string, ScriptedServer>();
+
+  add(...servers: ScriptedServer[]): this {
+    for (const server of servers) this.#servers.set(server.address, server);
+    return this;
+  }
+
+  readonly transport: Pick<Connector, 'openStream' | 'watchTopology'> = {
+    openStream: (address, hello, handlers) => openStream(this.#servers.get(address), hello, handlers),
+    watchTopology: (address, hello, handlers) => watch(this.#servers.get(address), hello, handlers),
+  };
+}
+
+/** Runs every event in a turn of its own, in order, and none after the end. */
+class Line {
+  #ended = false;
+  readonly #onEnd: (error: RingkeepError) => void;
+  welcomed = false;
+
+  constructor(onEnd: (error: RingkeepError) => void) {
+    this.#onEnd = onEnd;
+  }
+
+  get ended(): boolean {
+    return this.#ended;
+  }
+
+  later(event: () => void): void {
+    setImmediate(() => {
+      if (!this.#ended) event();
+    });
+  }
+
+  end(code: 'UNAVAILABLE' | 'CLOSED' | RingkeepError): void {
+    if (this.#ended) return;
+    this.#ended = true;
+    const outcome = this.welcomed ? 'unknown' : 'not_applied';
+    const error = code instanceof RingkeepError ? code : new RingkeepError(code, 'scripted end', outcome);
+    setImmediate(() => this.#onEnd(error));
+  }
+}
+
+function openStream(server: ScriptedServer | undefined, hello: Hello, handlers: RequestStreamHandlers) {
+  const line = new Line((error) => handlers.onEnd(error));
+  const open = new Set<number>();
+  const session: ScriptedSession = {
+    hello,
+    clientId: toHex(hello.clientId),
+    reply: (...replies) => {
+      line.later(() => {
+        for (const reply of replies) if (reply.end) open.delete(reply.id);
+        handlers.onReplies(replies);
+      });
+    },
+    goaway: () => line.later(() => handlers.onGoaway()),
+    cut: () => {
+      server?.sessions.delete(session);
+      line.end('UNAVAILABLE');
+    },
+  };
+  line.later(() => welcome(server, hello, handlers, session, line));
+  return {
+    get ready() {
+      return line.welcomed && !line.ended;
+    },
+    bufferedBytes: 0,
+    send: (request: Request) => {
+      if (line.ended || server === undefined) return false;
+      assert(line.welcomed, 'the client waits for its welcome');
+      assert(!open.has(request.id), 'request ids are fresh');
+      open.add(request.id);
+      assert(open.size <= server.maxInFlight, 'the client keeps to its credit');
+      line.later(() => {
+        server.requests.push(request);
+        server.script(request, session);
+      });
+      return true;
+    },
+    cancel: (id: number) => line.later(() => server?.cancels.push(id)),
+    credit: () => {},
+    close: () => {
+      server?.sessions.delete(session);
+      line.end('CLOSED');
+    },
+  };
+}
+
+function welcome(
+  server: ScriptedServer | undefined,
+  hello: Hello,
+  handlers: RequestStreamHandlers,
+  session: ScriptedSession,
+  line: Line,
+): void {
+  if (server === undefined || server.state === 'down') return line.end('UNAVAILABLE');
+  if (server.state === 'silent') return;
+  try {
+    if (server.refuse !== null) throw server.refuse;
+    const answer = answerHello(hello, { ...identity(server) }, server.maxInFlight);
+    line.welcomed = true;
+    server.sessions.add(session);
+    handlers.onWelcome(answer);
+  } catch (error) {
+    assert(error instanceof RingkeepError, `a handshake threw ${String(error)}`);
+    line.end(error);
+  }
+}
+
+function identity(server: ScriptedServer) {
+  const { clusterId, role, nodeId, partitions, valueBytesMax, protocolMax } = server;
+  return { clusterId, role, nodeId, boot: 1, partitions, keyBytesMax: 4096, valueBytesMax, protocolMax };
+}
+
+function watch(server: ScriptedServer | undefined, hello: Hello, handlers: WatchHandlers) {
+  const line = new Line((error) => handlers.onEnd(error));
+  const watcher = {
+    push: (topology: Topology) => line.later(() => handlers.onTopology(topology)),
+    cut: () => {
+      server?.watchers.delete(watcher);
+      line.end('UNAVAILABLE');
+    },
+  };
+  line.later(() => {
+    if (server === undefined || server.state === 'down') return line.end('UNAVAILABLE');
+    if (server.state === 'silent') return;
+    try {
+      if (server.refuse !== null) throw server.refuse;
+      answerHello(hello, identity(server));
+    } catch (error) {
+      assert(error instanceof RingkeepError, `a handshake threw ${String(error)}`);
+      return line.end(error);
+    }
+    line.welcomed = true;
+    server.watchers.add(watcher);
+    if (server.topology !== null) handlers.onTopology(server.topology);
+  });
+  return {
+    get ready() {
+      return line.welcomed && !line.ended;
+    },
+    close: () => {
+      server?.watchers.delete(watcher);
+      line.end('CLOSED');
+    },
+  };
+}
+
+// ------------------------------------------------------------ a model of the store
+
+interface ModelValue {
+  value: Uint8Array;
+  codec: number;
+  version: number;
+  /** 0: it stays. */
+  expiresAt: number;
+}
+
+interface ModelSession {
+  readonly seen: Map<number, Reply>;
+  lowWater: number;
+  lastUse: number;
+}
+
+/** One store behind all servers of a test: values, deduplication sessions, log time. */
+export class StoreModel {
+  readonly values = new Map<string, ModelValue>();
+  readonly counters = new Map<string, number>();
+  readonly #sessions = new Map<string, ModelSession>();
+  /** Log time of all partitions, in ms. */
+  logTime = 1_000_000;
+  windowMs = 600_000;
+  epoch = 1;
+  /** What writes at ACK_DEFAULT are acknowledged at. */
+  defaultAck: AckLevel = 'ACK_QUORUM';
+  /** Writes that took effect. */
+  applied = 0;
+  /** What time it is, ms, for values with a time to live; without, they stay. */
+  time: (() => number) | null = null;
+  #version = 0;
+  readonly partitions: number;
+
+  constructor(partitions = 8) {
+    this.partitions = partitions;
+  }
+
+  /** Executes a request as an established leader would. */
+  execute(request: Request, clientId: string): Reply {
+    this.#expire();
+    switch (request.operation) {
+      case 'get':
+        return this.#get(request);
+      case 'scan':
+        throw new Error('the model has no pages');
+      default:
+        return this.#write(request, request.clientId.length > 0 ? toHex(request.clientId) : clientId);
+    }
+  }
+
+  #partition(request: Request): number {
+    return partitionOf(request.key, this.partitions);
+  }
+
+  #name({ keyspace }: Request, key: Uint8Array): string {
+    return JSON.stringify([keyspace, Buffer.from(key).toString('hex')]);
+  }
+
+  #expire(): void {
+    const now = this.time?.() ?? 0;
+    for (const [name, { expiresAt }] of this.values)
+      if (expiresAt > 0 && expiresAt <= now) this.values.delete(name);
+  }
+
+  /** When a value goes that is given this time now; 0: it stays. */
+  #expiresAt(ttlMs: number): number {
+    return ttlMs === 0 || this.time === null ? 0 : this.time() + ttlMs;
+  }
+
+  #get(request: Request): Reply {
+    const known = this.values.get(this.#name(request, request.key));
+    const { epoch } = this;
+    const where = { epoch, partition: this.#partition(request), seenIndex: 0, stalenessMs: 0 };
+    const value =
+      known === undefined
+        ? { found: false, value: new Uint8Array(0), codec: 0, version: 0, expiresAt: 0, ...where }
+        : { found: true, ...known, ...where };
+    return { id: request.id, end: true, result: 'value', value };
+  }
+
+  #write(request: Request, clientId: string): Reply {
+    assert(request.sequence > 0, 'a write has a sequence');
+    assert(request.lowWater >= 1 && request.lowWater <= request.sequence, 'its low water is not above it');
+    const name = `${clientId}/${this.#partition(request)}`;
+    let session = this.#sessions.get(name);
+    if (session !== undefined && this.logTime - session.lastUse > this.windowMs) {
+      this.#sessions.delete(name);
+      session = undefined;
+    }
+    if (session === undefined) {
+      if (request.sessionTime === 0) return refusal(request, 'SESSION_TIME', { logTime: this.logTime });
+      if (this.logTime - request.sessionTime > this.windowMs) return refusal(request, 'SESSION_EXPIRED');
+      session = { seen: new Map(), lowWater: 1, lastUse: this.logTime };
+      this.#sessions.set(name, session);
+    }
+    const seen = session.seen.get(request.sequence);
+    if (seen !== undefined) {
+      return { ...seen, id: request.id, receipt: { ...seen.receipt!, duplicate: true } };
+    }
+    if (request.sequence < session.lowWater)
+      return refusal(request, 'SESSION_EXPIRED', { outcome: 'unknown' });
+    const reply = this.#apply(request);
+    session.lastUse = this.logTime;
+    session.lowWater = Math.max(session.lowWater, request.lowWater);
+    session.seen.set(request.sequence, reply);
+    for (const sequence of session.seen.keys())
+      if (sequence < session.lowWater) session.seen.delete(sequence);
+    assert(session.seen.size <= 4_096, 'the window of sequences is bounded');
+    return reply;
+  }
+
+  #apply(request: Request): Reply {
+    if (request.batch) return this.#applyBatch(request, request.batch.items);
+    const name = this.#name(request, request.key);
+    const current = this.values.get(name)?.version ?? 0;
+    const conditionFailed = !holds(request, current) || (request.operation === 'touch' && current === 0);
+    this.logTime += 1;
+    this.#version += 1;
+    if (conditionFailed) return this.#receipt(request, current, 0, true);
+    this.applied += 1;
+    return this.#receipt(request, this.#version, this.#effect(name, request), false);
+  }
+
+  /** All of it or nothing, judged by what was there before. */
+  #applyBatch(request: Request, batch: readonly BatchItem[]): Reply {
+    const current = batch.map(({ key }) => this.values.get(this.#name(request, key))?.version ?? 0);
+    const failed = batch.map((item, at) => !holds(item, current[at]!));
+    this.logTime += 1;
+    this.#version += 1;
+    const isRefused = failed.includes(true);
+    if (!isRefused) this.applied += 1;
+    const items = batch.map((item, at) => {
+      if (isRefused)
+        return { conditionFailed: failed[at]!, version: failed[at] ? current[at]! : 0, counter: 0 };
+      if (item.operation === 'check') return { conditionFailed: false, version: current[at]!, counter: 0 };
+      const counter = this.#effect(this.#name(request, item.key), item);
+      return { conditionFailed: false, version: item.operation === 'delete' ? 0 : this.#version, counter };
+    });
+    const { receipt, ...reply } = this.#receipt(request, isRefused ? 0 : this.#version, 0, isRefused);
+    return { ...reply, receipt: { ...receipt!, items } };
+  }
+
+  /** Does what a write asks for; returns the counter afterwards. */
+  #effect(name: string, { put, touch, increment }: Pick<Request, 'put' | 'touch' | 'increment'>): number {
+    const version = this.#version;
+    if (put) {
+      const { value, codec, ttlMs } = put;
+      this.values.set(name, { value, codec, version, expiresAt: this.#expiresAt(ttlMs) });
+    } else if (touch) {
+      const known = this.values.get(name)!;
+      this.values.set(name, { ...known, version, expiresAt: this.#expiresAt(touch.ttlMs) });
+    } else if (increment) {
+      const counter = (this.counters.get(name) ?? 0) + Number(increment.delta);
+      this.counters.set(name, counter);
+      return counter;
+    } else {
+      this.values.delete(name);
+    }
+    return 0;
+  }
+
+  #receipt(request: Request, version: number, counter: number, conditionFailed: boolean): Reply {
+    const ack = request.ack === 'ACK_DEFAULT' ? this.defaultAck : request.ack;
+    const durability = ack === 'ACK_ALL' ? 'all' : ack === 'ACK_LEADER' ? 'leader' : 'quorum';
+    const { epoch, logTime } = this;
+    const partition = this.#partition(request);
+    const receipt: Receipt = {
+      partition,
+      epoch,
+      version,
+      durability,
+      logTime,
+      duplicate: false,
+      counter,
+      conditionFailed,
+      index: conditionFailed ? 0 : version,
+      items: [],
+      repeated: false,
+    };
+    return { id: request.id, end: true, result: 'receipt', receipt };
+  }
+}
+
+function holds({ condition }: Pick<Request, 'condition'>, current: number): boolean {
+  switch (condition?.kind) {
+    case 'CONDITION_ABSENT':
+      return current === 0;
+    case 'CONDITION_EXISTS':
+      return current > 0;
+    case 'CONDITION_VERSION':
+      return current === condition.version;
+    default:
+      return true;
+  }
+}
+
+// ------------------------------------------------------------ topologies
+
+/** A node that is alive; its client address is `ID.test:1`. */
+export function nodeRecord(id: string): NodeRecord {
+  return {
+    id,
+    incarnation: `i-${id}`,
+    boot: 1,
+    address: `${id}.test:2`,
+    clientAddress: `${id}.test:1`,
+    zone: '',
+    alive: true,
+    reason: '',
+    pid: 1,
+    run: `r-${id}`,
+    formerRuns: [],
+  };
+}
+
+/** A partition led by `leader`, or by nobody. */
+export function partitionRecord(
+  partition: number,
+  epoch: number,
+  leader: string | null,
+  revision = epoch,
+): PartitionRecord {
+  return {
+    partition,
+    revision,
+    epoch,
+    reservationId: `r${epoch}`,
+    configuration: 1,
+    voters: [],
+    previousVoters: [],
+    led: leader !== null,
+    learners: [],
+    leader: leader === null ? null : { replica: `${leader}.${partition}`, node: leader, boot: 1 },
+    established: leader !== null,
+  };
+}
+
+let topologyRevision = 0;
+
+/** A topology of a cluster with 8 partitions. */
+export function topologyOf(
+  nodes: readonly NodeRecord[],
+  records: readonly PartitionRecord[],
+  full = true,
+): Topology {
+  topologyRevision += 1;
+  return {
+    clusterId: 'cluster-1',
+    revision: topologyRevision,
+    partitions: 8,
+    replicationFactor: 3,
+    full,
+    nodes,
+    records,
+  };
+}

@@ -1,0 +1,207 @@
+/**
+ * A model of partitions that answers scans and watches: a list of entries for each, and what they come to. Between any two requests it writes something, as
+ * long as it is told to, and it answers in pages as small as chance has it. It knows nothing of replicas, nor of how the nodes do that.
+ */
+
+import type { RingkeepClient } from '../../../src/client/api/client.ts';
+import type { ConnectOptions } from '../../../src/client/api/connect-options.ts';
+import { partitionOf } from '../../../src/common/hash.ts';
+import type { Random } from '../../../src/common/random.ts';
+import type { Change, Reply, Request, Row } from '../../../src/wire/protocol/messages.ts';
+import { clientFor } from '../fixtures/client-fixtures.ts';
+import { refusal, type Script, ScriptedNetwork, ScriptedServer } from './client-network.ts';
+
+/** What an entry makes of a key; null: nothing. */
+export interface ModelChange {
+  readonly key: string;
+  readonly value: string | null;
+}
+
+type ModelEntry = readonly ModelChange[];
+
+/** What a key holds since an entry. */
+interface ModelRow {
+  readonly value: string;
+  readonly version: number;
+}
+
+const STRING_CODEC = 2;
+const NO_BYTES = new Uint8Array(0);
+/** Everything that an answer may come to that is no answer. */
+const REFUSALS = ['NOT_LEADER', 'UNAVAILABLE', 'OVERLOADED', 'NO_QUORUM'] as const;
+
+/** Order of keys by their bytes, as text in latin1 has it. */
+function nameOf(key: string): string {
+  return Buffer.from(key).toString('latin1');
+}
+
+/** Whether a key is in a range of a request. */
+function isIn(key: string, from: Uint8Array = NO_BYTES, to: Uint8Array = NO_BYTES): boolean {
+  const bytes = Buffer.from(key);
+  return bytes.compare(from) >= 0 && (to.length === 0 || bytes.compare(to) < 0);
+}
+
+/** See the head of this file. */
+export class RangeModel {
+  readonly partitions: number;
+  /** Entries by partition; index 1 is the first one. */
+  readonly logs: ModelEntry[][];
+  readonly keys: readonly string[];
+  /** Entries that are still to be written between requests. */
+  writes: number;
+  /** Part of the requests that are refused, or whose connection ends. */
+  trouble = 0;
+  /** Requests that were answered, by kind. */
+  readonly answered = { scan: 0, watch: 0 };
+  private readonly random: Random;
+  private values = 0;
+  private waiting: (() => void)[] = [];
+  private readonly views = new Map<string, number>();
+
+  constructor(random: Random, keys: readonly string[], writes: number, partitions = 3) {
+    this.random = random;
+    this.keys = keys;
+    this.writes = writes;
+    this.partitions = partitions;
+    this.logs = Array.from({ length: partitions }, () => []);
+  }
+
+  /** Appends an entry with changes of one partition, and tells those who wait. */
+  write(changes: ModelEntry): void {
+    const partition = partitionOf(Buffer.from(changes[0]!.key), this.partitions);
+    this.logs[partition]!.push(changes);
+    for (const tell of this.waiting.splice(0)) tell();
+  }
+
+  /** Appends an entry of some changes: puts and deletes of a few keys of one partition, or none at all. */
+  writeSome(): void {
+    const { random, keys } = this;
+    const first = keys[random.integer(keys.length)]!;
+    const partition = partitionOf(Buffer.from(first), this.partitions);
+    const others = keys.filter((key) => partitionOf(Buffer.from(key), this.partitions) === partition);
+    const chosen = random.next() < 0.6 ? [first] : others.filter(() => random.next() < 0.5);
+    const changes = chosen.map((key) => {
+      this.values += 1;
+      return { key, value: random.next() < 0.3 ? null : `v${this.values}` };
+    });
+    if (changes.length > 0) this.write(changes);
+    else this.logs[partition]!.push([]);
+  }
+
+  /** What a partition holds behind an entry, in the order of the keys. */
+  stateAt(partition: number, index: number): [key: string, row: ModelRow][] {
+    const state = new Map<string, ModelRow>();
+    for (const [at, entry] of this.logs[partition]!.slice(0, index).entries()) {
+      for (const { key, value } of entry) {
+        if (value === null) state.delete(key);
+        else state.set(key, { value, version: at + 1 });
+      }
+    }
+    return [...state].sort(([one], [other]) => (nameOf(one) < nameOf(other) ? -1 : 1));
+  }
+
+  /** What all partitions hold at last, in the order of the keys. */
+  get state(): [key: string, value: string][] {
+    return this.logs
+      .flatMap((log, partition) => this.stateAt(partition, log.length))
+      .sort(([one], [other]) => (nameOf(one) < nameOf(other) ? -1 : 1))
+      .map(([key, { value }]) => [key, value]);
+  }
+
+  /** Answers requests as routers do, now and then not at all. */
+  readonly script: Script = (request, session) => {
+    const { random } = this;
+    while (this.writes > 0 && random.next() < 0.6) {
+      this.writes -= 1;
+      this.writeSome();
+    }
+    if (random.next() < this.trouble) {
+      if (random.next() < 0.3) return session.cut();
+      return session.reply(refusal(request, REFUSALS[random.integer(REFUSALS.length)]!));
+    }
+    if (request.watch) this.tell(request, (reply) => session.reply(reply));
+    else session.reply(this.page(request));
+  };
+
+  private page({ id, scan }: Request): Reply {
+    this.answered.scan += 1;
+    const { partition, cursor, from, to, reverse, content, rowsMax = 0, viewUse, view = '' } = scan!;
+    const index = this.views.get(view) ?? this.logs[partition]!.length;
+    if (viewUse === 'VIEW_CLOSE') this.views.delete(view);
+    const name = viewUse === 'VIEW_OPEN' ? `n1/${this.views.size + 1}` : '';
+    if (name !== '') this.views.set(name, index);
+    const rows = this.stateAt(partition, index).filter(([key]) => isIn(key, from, to));
+    if (reverse) rows.reverse();
+    // The cursor of this model is the last key that was told.
+    const last = Buffer.from(cursor).toString();
+    const left = rows.filter(([key]) => cursor.length === 0 || isBehind(key, last, reverse === true));
+    const told = left.slice(0, Math.min(rowsMax || 100, 1 + this.random.integer(3)));
+    const page: Row[] = told.map(([key, { value, version }]) => ({
+      ...{ keyspace: '', key: Buffer.from(key), version, expiresAt: 0 },
+      ...(content === 'SCAN_KEYS'
+        ? { value: NO_BYTES, codec: 0 }
+        : { value: Buffer.from(value), codec: STRING_CODEC }),
+    }));
+    const isCount = content === 'SCAN_COUNT';
+    const next = left.length > told.length ? Buffer.from(told.at(-1)![0]) : NO_BYTES;
+    const found = { rows: isCount ? [] : page, count: isCount ? page.length : 0 };
+    return { id, end: true, result: 'rows', rows: { ...found, cursor: next, index, view: name } };
+  }
+
+  /** Tells what is behind an index, up to some entry; or waits for news, if that may come. */
+  private tell(request: Request, reply: (reply: Reply) => void): void {
+    const { partition, after, now, from, to, keysOnly, waitMs } = request.watch!;
+    const log = this.logs[partition]!;
+    const answer = (changes: Change[], index: number): void => {
+      this.answered.watch += 1;
+      reply({
+        id: request.id,
+        end: true,
+        result: 'changes',
+        changes: { changes, index, more: index < log.length },
+      });
+    };
+    if (now) return answer([], log.length);
+    const changes: Change[] = [];
+    let index = after;
+    while (index < log.length && (changes.length === 0 || this.random.next() < 0.5)) {
+      index += 1;
+      for (const { key, value } of log[index - 1]!) {
+        if (!isIn(key, from, to)) continue;
+        const content =
+          value === null || keysOnly
+            ? { value: NO_BYTES, codec: 0 }
+            : { value: Buffer.from(value), codec: STRING_CODEC };
+        changes.push({
+          keyspace: '',
+          key: Buffer.from(key),
+          version: index,
+          deleted: value === null,
+          touched: false,
+          ...content,
+          expiresAt: 0,
+        });
+      }
+    }
+    if (changes.length > 0 || waitMs === 0) return answer(changes, index);
+    this.waiting.push(() => this.tell(request, reply));
+  }
+}
+
+function isBehind(key: string, last: string, reverse: boolean): boolean {
+  return reverse ? nameOf(key) < nameOf(last) : nameOf(key) > nameOf(last);
+}
+
+/** Returns a client of some routers in front of a model, which ends with its test. `script`: what they do instead of asking the model. */
+export function clientOf(
+  model: RangeModel,
+  script: Script = model.script,
+  options: Partial<ConnectOptions> = {},
+): RingkeepClient {
+  const { partitions } = model;
+  const routers = ['r1:1', 'r2:1', 'r3:1'].map((address) => new ScriptedServer(address));
+  for (const router of routers) Object.assign(router, { partitions, script });
+  const retry = { backoffMs: 1, backoffMsMax: 2, attemptMsMin: 25 };
+  const endpoints = routers.map(({ address }) => address);
+  return clientFor(new ScriptedNetwork().add(...routers).transport, { endpoints, ...options }, { retry });
+}

@@ -1,0 +1,79 @@
+/** Arbitrary entries of a partition's log, as properties (fast-check) draw them. */
+import fc from 'fast-check';
+import { type Entry, FINGERPRINT_BYTES } from '../../../src/node/core/state/entry.ts';
+
+const safe = fc.nat({ max: Number.MAX_SAFE_INTEGER });
+const bytes = fc.uint8Array({ maxLength: 300 });
+const condition = fc.oneof(
+  fc.constantFrom({ kind: 'none' } as const, { kind: 'absent' } as const, { kind: 'exists' } as const),
+  safe.map((version) => ({ kind: 'version', version }) as const),
+);
+const int64 = fc.bigInt(-(2n ** 63n), 2n ** 63n - 1n);
+const keyCommand = fc.oneof(
+  fc.record({
+    kind: fc.constant('put' as const),
+    key: bytes,
+    codec: fc.nat({ max: 255 }),
+    expiresAt: safe,
+    value: bytes,
+    condition,
+  }),
+  fc.record({ kind: fc.constant('delete' as const), key: bytes, condition }),
+  fc.record({
+    kind: fc.constant('increment' as const),
+    key: bytes,
+    delta: int64,
+    expiresAt: safe,
+  }),
+  fc.record({ kind: fc.constant('touch' as const), key: bytes, expiresAt: safe, condition }),
+);
+const check = fc.record({ kind: fc.constant('check' as const), key: bytes, condition });
+const items = fc.array(fc.oneof(keyCommand, check), { maxLength: 5 });
+const write = fc.oneof(keyCommand, fc.record({ kind: fc.constant('batch' as const), items }));
+const command = fc.oneof(
+  fc.constantFrom({ kind: 'establish' } as const, { kind: 'tick' } as const, { kind: 'scrub' } as const),
+  write,
+  fc.record({
+    kind: fc.constant('once' as const),
+    record: bytes,
+    fingerprint: fc.uint8Array({ minLength: FINGERPRINT_BYTES, maxLength: FINGERPRINT_BYTES }),
+    keptUntil: safe,
+    write,
+  }),
+  fc.record({
+    kind: fc.constant('salt' as const),
+    salted: bytes,
+    set: fc.record({
+      partitions: fc.array(fc.nat(), { maxLength: 8 }),
+      automatic: fc.boolean(),
+      counter: fc.option(fc.record({ id: safe, delta: int64 })),
+    }),
+  }),
+  fc.record({
+    kind: fc.constant('sub' as const),
+    action: fc.constantFrom('open' as const, 'close' as const, 'forget' as const),
+    salted: bytes,
+    counter: fc.record({ id: safe, delta: int64 }),
+  }),
+  fc.record({ kind: fc.constant('fold' as const), salted: bytes, id: safe, sum: int64 }),
+  fc.record({ kind: fc.constant('expireSessions' as const), before: safe }),
+  fc.record({
+    kind: fc.constant('expireKeys' as const),
+    due: fc.array(fc.record({ key: bytes, expiresAt: safe }), { maxLength: 20 }),
+  }),
+);
+export const entries: fc.Arbitrary<Entry> = fc.record({
+  epoch: safe,
+  index: fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER }),
+  timestamp: safe,
+  ack: fc.constantFrom('leader', 'quorum', 'all'),
+  requestId: fc.option(
+    fc.record({
+      client: fc.uint8Array({ minLength: 16, maxLength: 16 }).map((id) => Buffer.from(id).toString('latin1')),
+      sequence: safe,
+      lowWater: safe,
+      sessionTime: safe,
+    }),
+  ),
+  command,
+});
