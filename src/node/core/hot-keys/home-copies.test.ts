@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { type BenchNode, CoreBench } from '../../../../test/support/fixtures/core-bench.ts';
 import { partitionOf } from '../../../common/hash.ts';
+import { PROTOCOL_MAX } from '../../../common/limits.ts';
 import { createRandom } from '../../../common/random.ts';
 import type { Reply, Request } from '../../../wire/protocol/messages.ts';
 import { LINEARIZABLE_GET } from '../../../wire/protocol/reads.ts';
@@ -316,6 +317,33 @@ describe('a write of a salted key', () => {
     bench.cut.delete('b');
     bench.advance(200);
     expect(bench.told('c', id)).toBe('quorum');
+    bench.advance(300);
+    expect(bench.read('b', 2)).toBe('two');
+  });
+
+  it('waits for the copies of the last set in the log while a new leader still decides earlier ones', () => {
+    const bench = salted();
+    expect(bench.salt(0)).toBe('');
+    // Deciding this takes a read of the store.
+    bench.put('a', {
+      sequence: 50,
+      key: Buffer.from(OTHER),
+      condition: { kind: 'CONDITION_ABSENT', version: 0 },
+    });
+    expect(bench.salt(1)).toBe('1');
+    expect(bench.read('b', 2)).toBe('one');
+    const next = bench.node('c');
+    next.restart();
+    for (const peer of ['a', 'b']) next.core.peerSpeaks(peer, PROTOCOL_MAX);
+    bench.push(bench.node('b').core.recordOf(1)!, [next]);
+    next.storeReads = false;
+    bench.lead('c', 2);
+    const id = bench.write('c', HOT, 'two');
+    bench.pump();
+    next.letReads();
+    bench.pump();
+    expect(bench.told('c', id)).toBe('quorum');
+    expect(bench.read('b', 2)).not.toBe('one');
     bench.advance(300);
     expect(bench.read('b', 2)).toBe('two');
   });

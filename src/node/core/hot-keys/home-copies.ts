@@ -3,6 +3,7 @@
  * drop these before it appends a write of the key. So while a copy can answer, the log has no newer write of its key than the copy's, and
  * whoever reads, at whatever level, sees nothing that the copy does not (docs/internals/hot-keys.md).
  * INVARIANT: a write of a salted key is appended only while none of its copies can answer (copy-orders.ts). Asserted in `appended`.
+ * INVARIANT: a key's copies include those of every set in the log that is not decided here yet: an earlier leader may have decided it.
  * INVARIANT: an install carries what is decided, no entry of the log behind that touches the key, and a quorum has confirmed this leader
  * after the token of the install was made. A leader that was deposed meanwhile has no use for the tokens that it has.
  */
@@ -88,9 +89,10 @@ export class HomeCopies {
     this.orders = new CopyOrders(replica, leader, (salted) => this.#opened(salted));
   }
 
-  /** An earlier leader may have installed copies there. */
-  inherit(key: Uint8Array, { partitions, automatic }: SaltSet): void {
+  /** An earlier leader may have installed copies there, by the entry at `index`. */
+  inherit(key: Uint8Array, { partitions, automatic }: SaltSet, index: number): void {
     const salted = this.#keyOf(key);
+    salted.inheritedAt = index;
     salted.automatic = automatic;
     for (const partition of partitions)
       if (!salted.copies.some((copy) => copy.partition === partition))
@@ -353,6 +355,7 @@ export class HomeCopies {
     const { salted: key, set } = command;
     const { partitions, automatic } = set;
     const salted = this.#keyOf(key);
+    if (index < salted.inheritedAt) return;
     const { change, copies: before } = salted;
     // Who removed a partition from the set before knew that it had no copy, and no token of that time is worth anything.
     const fresh = change?.index === index ? droppedCopy : unknownCopy;

@@ -45,6 +45,8 @@ export interface SaltedKey {
   automatic: boolean;
   /** The newest entry that may touch the key. */
   touchedAt: number;
+  /** The newest entry of an earlier leader that changes its set; 0: none. */
+  inheritedAt: number;
   /** No copy is installed before this time. */
   quietUntil: number;
   /** An install is being prepared, until then at most. */
@@ -72,6 +74,7 @@ export interface SaltReport {
 /** A key that has no copies yet; no entry from `touchedAt` on is known to touch it. */
 export function saltedKey(key: Uint8Array, touchedAt: number): SaltedKey {
   const rest = {
+    inheritedAt: 0,
     waitingWrites: 0,
     quietUntil: 0,
     busyUntil: 0,

@@ -53,14 +53,15 @@ export class Salting implements WriteGate {
     this.#subs = new SubCounters(replica, leader, readIndex, this.counters);
     this.#sweep = new SubSweep(replica, leader, this.counters.orders);
     const { machine, log } = replica;
-    for (const [name, set] of machine.salts.all()) this.#inherit(Buffer.from(name, 'latin1'), set, 'salted');
-    for (const { command } of log.entriesAbove(machine.decidedIndex))
-      if (command.kind === 'salt') this.#inherit(command.salted, command.set, 'setting');
+    for (const [name, set] of machine.salts.all()) this.#inherit(Buffer.from(name, 'latin1'), set, 0);
+    for (const { command, index } of log.entriesAbove(machine.decidedIndex))
+      if (command.kind === 'salt') this.#inherit(command.salted, command.set, index);
   }
 
-  #inherit(key: Uint8Array, set: SaltSet, phase: 'salted' | 'setting'): void {
-    if (isSubSet(set)) this.counters.inherit(key, set, phase);
-    else this.keyCopies.inherit(key, set);
+  /** `index`: of its entry; 0: it is decided. */
+  #inherit(key: Uint8Array, set: SaltSet, index: number): void {
+    if (isSubSet(set)) this.counters.inherit(key, set, index === 0 ? 'salted' : 'setting');
+    else this.keyCopies.inherit(key, set, index);
   }
 
   /** Salted keys that are at home here. */

@@ -73,7 +73,7 @@ export class Replica {
   retired = false;
   /** Keys and values that have come of the snapshot that is being installed; null: none is. */
   snapshotBytes: number | null = null;
-  /** Set by whoever keeps a read waiting: only then are reads looked at when entries are decided. */
+  /** Set by whoever keeps a read waiting, who must be listed in the driver's `#readsWait`: only then are reads looked at when entries are decided. */
   hasReads = false;
   readonly #events: ReplicaEvents;
   /** Bytes of entries that it was filled with by the log. */
@@ -216,6 +216,7 @@ export class Replica {
   switchTo(generation: number, state: MachineState): void {
     const { index, epoch, logTime } = state.mark;
     const old = this.meta.generation;
+    assert(this.leading === null, 'the parts of a leadership keep the machine that it began with');
     assert(this.meta.promiseEpoch >= epoch, 'the promise is at or above every entry, snapshots included');
     this.setMeta({ ...this.meta, generation, baseIndex: index, baseEpoch: epoch });
     this.log.rebase(index, epoch, logTime);

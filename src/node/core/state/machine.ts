@@ -264,6 +264,7 @@ export class Machine {
   #decideAndKeep(entry: Entry): WriteResult | null {
     this.#effects = isEvident(entry) ? null : [];
     const result = this.#decide(entry);
+    // An empty row says that an evident entry had no effect.
     let row: Buffer | null = null;
     if (this.#effects !== null) row = outcomeOf(entry, this.#effects);
     else if (result !== null && result.kind !== 'applied') row = Buffer.alloc(0);
