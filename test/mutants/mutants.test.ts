@@ -48,7 +48,7 @@ describe('is no catch:', { timeout: TRIAL_MS }, () => {
   });
 
   it('a file that the simulation does not load', async () => {
-    await expect(runSimulations([], /./, [{ in: 'runChaos', returns: 'null' }])).rejects.toThrow(
+    await expect(runSimulations([], /./, [{ in: 'addStatusCommand', returns: 'null' }])).rejects.toThrow(
       'was never loaded',
     );
   });
