@@ -5,13 +5,15 @@
 
 /** Protocol versions this build speaks, inclusive; what each adds is in wire/protocol/versions.ts. */
 export const PROTOCOL_MIN = 1;
-export const PROTOCOL_MAX = 4;
+export const PROTOCOL_MAX = 5;
 /** The first version with scrubs on demand. */
 export const SCRUB_PROTOCOL = 2;
 /** The first version that knows salts. */
 export const SALT_PROTOCOL = 3;
 /** The first version with ranges, read views and watches. */
 export const RANGE_PROTOCOL = 4;
+/** The first version with runs of puts and gets. */
+export const RUN_PROTOCOL = 5;
 /** Copies that a hot key can have. */
 export const SALT_COPIES_MAX = 8;
 /** A node salts a key by itself that is read so often: below that one processor does more for it alone than several do together. */
