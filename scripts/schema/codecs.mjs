@@ -20,9 +20,9 @@ import {
  * their deltas and counters, which protobufjs rounds.
  */
 const ROOTS = {
-  ClientMessage: '64 + message.requests.length * 256',
-  ServerMessage: '64 + message.replies.length * 64',
-  PeerBatch: '1024',
+  ClientMessage: 'message.requests.reduce((sum, request) => sum + sizeOfRequest(request), 64)',
+  ServerMessage: 'message.replies.reduce((sum, reply) => sum + sizeOfReply(reply), 64)',
+  PeerBatch: 'message.messages.reduce((sum, each) => sum + sizeOfPeerMessage(each), 64)',
   UnaryRequest: '64',
   Receipt: '120',
 };
@@ -38,6 +38,7 @@ const COUNTED = [
   'ClientMessage.cancels',
   'ClientMessage.credits',
   'BatchOperation.items',
+  'GetsOperation.keys',
 ];
 /** Lists with a bound of their own in src/common/limits.ts. */
 const ITEMS_MAX = {

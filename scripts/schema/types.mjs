@@ -15,6 +15,7 @@ export const NARROWED = {
 const OPTIONAL = {
   Request: ['condition', 'idempotencyKey', 'sharedReads', 'saltIn', 'saltSet', 'beside'],
   IncrementOperation: ['unread'],
+  BatchOperation: ['run'],
   BatchItem: ['condition'],
   SaltOperation: ['counter', 'delta'],
   Salts: ['set', 'delta', 'index'],

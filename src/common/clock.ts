@@ -11,6 +11,8 @@ export interface Clock {
   random(): number;
   /** Runs something once, `delayMs` from now. The function that it returns prevents that. */
   after(delayMs: number, run: () => void): () => void;
+  /** Runs something when the present event has been handled, with the promises that it has settled. */
+  soon(run: () => void): void;
 }
 
 export const systemClock: Clock = {
@@ -20,6 +22,7 @@ export const systemClock: Clock = {
     const timer = setTimeout(run, delayMs);
     return () => clearTimeout(timer);
   },
+  soon: (run) => process.nextTick(run),
 };
 
 /** Runs something every `periodMs`, until the function that it returns is called. */

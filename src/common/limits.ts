@@ -44,6 +44,10 @@ export const BATCH_OPERATIONS_MAX = 1_024;
 export const BATCH_BYTES_MAX = 8 * 1024 * 1024;
 /** Operations of a batch that depend on what is there: each has a value read on every replica before the batch is decided. */
 export const BATCH_DEPENDING_MAX = 128;
+/** Operations of a run; the bytes of keys and values at which a client closes one, and of the values at which a node cuts its answer short. */
+export const RUN_OPERATIONS_MAX = 128;
+export const RUN_BYTES_TARGET = 128 * 1024;
+export const RUN_ANSWER_BYTES_TARGET = 512 * 1024;
 /** Length of an idempotency key in bytes, inclusive, and how long it is kept with its result, ms. */
 export const IDEMPOTENCY_KEY_BYTES_MAX = 64;
 export const IDEMPOTENCY_MS = 24 * 3_600_000;

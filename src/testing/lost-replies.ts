@@ -9,6 +9,11 @@ function isWrite({ sequence, operation, condition }: Request): boolean {
   return sequence > 0 && !(operation === 'touch' && (condition?.version ?? 0) > 0);
 }
 
+function refuseRun({ id }: Request): Reply {
+  const failure = toFailure(new RingkeepError('BATCH_TOO_LARGE', 'no runs before loseNextReply() is done'));
+  return { id, end: true, result: 'failure', failure };
+}
+
 export class LostReplies {
   /** The losses to come. */
   orders: { readonly key: Uint8Array | null; readonly retried: boolean }[] = [];
@@ -31,9 +36,12 @@ export class LostReplies {
         });
         return {
           onRequests: (requests) => {
-            if (this.orders.length > 0)
-              for (const write of requests.filter(isWrite)) writes.set(write.id, write);
-            sink.onRequests(requests);
+            if (this.orders.length === 0) return sink.onRequests(requests);
+            // One call is to lose its reply: refused runs come again as single writes.
+            connection.reply(requests.filter(({ batch }) => batch?.run).map(refuseRun));
+            const others = requests.filter(({ batch }) => !batch?.run);
+            for (const write of others.filter(isWrite)) writes.set(write.id, write);
+            sink.onRequests(others);
           },
           onCancels: (ids) => sink.onCancels(ids),
           onCredits: (credits) => sink.onCredits(credits),

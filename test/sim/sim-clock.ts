@@ -22,6 +22,7 @@ export function simClock(world: World, place: string, alive: () => boolean = () 
   return {
     now: () => world.now,
     random: () => world.random.next(),
+    soon: (run) => world.schedule(0, () => alive() && guarded(world, place, run)),
     after: (delayMs, run) => {
       let due = true;
       world.schedule(delayMs, () => {

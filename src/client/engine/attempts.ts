@@ -66,7 +66,8 @@ export function judge(operation: Operation, error: RingkeepError, context: Attem
     } else if (error.outcome === 'applied') {
       // Asked again under the same id, the leader of the time answers it as a duplicate, once the level is reached.
       operation.maybeApplied = true;
-      operation.reached = error;
+      // Of an inquiry it may be the check that is in effect.
+      if (!operation.isInquiry) operation.reached = error;
     } else if (error.outcome === 'unknown') {
       operation.maybeApplied = true;
     }
@@ -184,4 +185,9 @@ export function restate(
     epoch: from?.epoch,
     ...receiptOf(operation),
   });
+}
+
+/** The error of a run for one of its calls: callers add to what they catch. */
+export function copyOf(error: RingkeepError): RingkeepError {
+  return new RingkeepError(error.code, describe(error), error.outcome, error);
 }

@@ -130,10 +130,10 @@ export class PartitionSequences {
 }
 
 /**
- * Where an operation is: `parked` waits for its turn, a route or for `wakeAt`, `window` for a sequence, `queued` for
+ * Where an operation is: `parked` waits for its turn, a route or for `wakeAt`, `gathered` for others to go with, `carried` for the end of its run, `window` for a sequence, `queued` for
  * credit on a lane, `sent` for its answer.
  */
-export type OperationState = 'parked' | 'window' | 'queued' | 'sent' | 'ended';
+export type OperationState = 'parked' | 'gathered' | 'carried' | 'window' | 'queued' | 'sent' | 'ended';
 
 /** What the windows know of a write. */
 export interface SequencedWrite extends DedupPin {

@@ -10,6 +10,7 @@
 
 import { NO_BYTES } from '../../common/bytes.ts';
 import { assert, RingkeepError } from '../../common/errors.ts';
+import { RUN_PROTOCOL } from '../../common/limits.ts';
 import {
   type GetOperation,
   LINEARIZABLE_GET,
@@ -21,6 +22,7 @@ import {
   type Welcome,
 } from '../../wire/protocol/index.ts';
 import type { Operation } from './operation.ts';
+import { completeRun } from './runs.ts';
 
 /** Who opened the lane. `ended` is called once, last, also after `close`. */
 export interface LaneOwner {
@@ -57,6 +59,7 @@ export class Lane {
   /** The version that both sides speak; 0 before the welcome. */
   #protocol = 0;
   #opened = false;
+  #load = 0;
   #nextId = 1;
   /** Null: abandoned, its end mark is still due. */
   readonly #unanswered = new Map<number, Operation | null>();
@@ -92,9 +95,19 @@ export class Lane {
   }
 
   /** Whether the other side knows what this asks for: an earlier version would pass over a part of it. */
-  knows({ saltSet, spec: { scan, watch } }: Operation): boolean {
+  knows({ members, isInquiry, saltSet, spec: { scan, watch } }: Operation): boolean {
+    if (members !== null) return isInquiry || this.takesRuns;
     if (saltSet === 0 && scan === null && watch === null) return true;
     return this.#protocol >= sinceProtocol({ saltSet, scan, watch });
+  }
+
+  get takesRuns(): boolean {
+    return this.#protocol >= RUN_PROTOCOL;
+  }
+
+  /** Calls whose answers are waited for. */
+  get load(): number {
+    return this.#load;
   }
 
   /** Requests whose end mark is due. */
@@ -120,6 +133,7 @@ export class Lane {
   abandon(operation: Operation): void {
     if (operation.state === 'sent') {
       this.#unanswered.set(operation.requestId, null);
+      this.#load -= operation.load;
       this.#stream.cancel(operation.requestId);
     } else {
       this.#stale += 1;
@@ -188,6 +202,7 @@ export class Lane {
     operation.state = 'sent';
     operation.requestId = id;
     this.#unanswered.set(id, operation);
+    this.#load += operation.load;
     operation.trace?.sent(operation.partition, this.address, operation.hedgeOf !== null);
     return true;
   }
@@ -207,6 +222,7 @@ export class Lane {
       if (operation === undefined) continue;
       if (reply.end) this.#unanswered.delete(reply.id);
       if (operation === null) continue;
+      if (reply.end) this.#load -= operation.load;
       this.#sink.answered(operation, reply);
     }
     this.pump();
@@ -231,6 +247,7 @@ export class Lane {
     this.#owner.ended(this, error);
     const lost = [...this.#unanswered.values()];
     this.#unanswered.clear();
+    this.#load = 0;
     for (const operation of lost) {
       if (operation === null) continue;
       this.#sink.failed(operation, lostError(error, operation.isWrite));
@@ -280,6 +297,7 @@ function buildRequest(operation: Operation, id: number, timeLeftMs: number): Req
     condition: spec.condition,
     operation: spec.kind,
   };
+  if (operation.members !== null) return completeRun(request, operation);
   switch (spec.kind) {
     case 'get':
       operation.get = getOf(operation);

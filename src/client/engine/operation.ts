@@ -74,6 +74,12 @@ export class Operation implements SequencedWrite, Answered {
   /** This attempt has had its second one. */
   isHedged = false;
   hedgeOf: Operation | null = null;
+  /** Of a run: the calls that it carries (runs.ts). */
+  members: readonly Operation[] | null = null;
+  /** Of a run: its attempts only ask whether an earlier one has taken effect. */
+  isInquiry = false;
+  /** Of a call that is carried. */
+  run: Operation | null = null;
   /** Attempts sent under the current sequence. */
   attempt = 0;
   /** Failed attempts that count for the backoff. */
@@ -95,7 +101,8 @@ export class Operation implements SequencedWrite, Answered {
   constructor(spec: OperationSpec) {
     this.spec = spec;
     this.deadline = spec.deadline;
-    this.isWrite = spec.kind !== 'get' && spec.kind !== 'scan' && spec.kind !== 'watch';
+    this.isWrite =
+      spec.kind !== 'get' && spec.kind !== 'gets' && spec.kind !== 'scan' && spec.kind !== 'watch';
     this.range = spec.scan ?? spec.watch;
     this.viewNode = spec.scan === null ? '' : nodeOfView(spec.scan.view ?? '');
     this.isDeduplicated = this.isWrite && spec.kind !== 'salt';
@@ -107,6 +114,11 @@ export class Operation implements SequencedWrite, Answered {
     this.bytes = spec.key.length + (spec.put === null ? 0 : spec.put.value.length);
     if (spec.batch === null) return;
     for (const { key, put } of spec.batch) this.bytes += key.length + (put?.value.length ?? 0);
+  }
+
+  /** The calls that it keeps a server busy with; a watch only waits. */
+  get load(): number {
+    return this.members?.length ?? (this.spec.kind === 'watch' ? 0 : 1);
   }
 
   /** A second one may be asked when the first one takes long. */

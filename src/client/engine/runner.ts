@@ -1,6 +1,7 @@
 /**
  * Moves operations from their call to their end. The way of a put: `submit` admits it, `#dispatch` gives it a route and a sequence and hands it to
  * a lane, `#answered` resolves it. When an attempt fails, or its leader dies, `#failed` asks attempts.ts what follows and dispatches it again.
+ * While many are open, they are gathered first, and plain ones are carried by a run (runs.ts), which takes the same way.
  * One coarse sweep serves every time limit; it runs only while something is open, so an idle client keeps no process alive.
  * INVARIANT: every submitted operation ends exactly once, at the latest one sweep after its deadline.
  * INVARIANT: operations and their bytes are bounded; what is beyond is refused before anything is sent (G9).
@@ -28,6 +29,7 @@ import { ReadyWaiters } from './ready-waiters.ts';
 import { RetryBudget, type RetryOptions, retryClass } from './retry-policy.ts';
 import { RoutedRoutes } from './routed.ts';
 import type { Routes, RoutesHost } from './routes.ts';
+import { fateOf, Gatherer, replyFor } from './runs.ts';
 import { TRACE_CHANNELS, traced } from './tracing.ts';
 
 /** Granularity of all time limits, in ms. */
@@ -36,6 +38,9 @@ const SWEEP_MS = 20;
 const ROUTE_POLL_MS = 200;
 /** Most of an attempt's time, ms, that is kept back, so that the server's own answer arrives first. */
 const ANSWER_MARGIN_MS = 50;
+
+/** With fewer calls than this open, each is sent at once. */
+const GATHER_FROM = 8;
 
 /** Is told of each operation as it ends, before its caller. */
 export interface Recorder {
@@ -58,6 +63,8 @@ export interface RunnerOptions extends DialOptions {
   readonly operationBytesMax: number;
   /** 0 or absent: nothing waits for its turn. */
   readonly waitingBytesMax?: number;
+  /** Default: GATHER_FROM. */
+  readonly gatherFrom?: number;
   /** Default: the process's. */
   readonly clock?: Clock;
 }
@@ -89,7 +96,10 @@ export class OperationRunner {
   /** Those that have begun and not ended. */
   readonly #inFlight = new Set<Operation>();
   #inFlightBytes = 0;
-  /** Those of them that wait for a route or a retry. */
+  readonly #gatherer: Gatherer;
+  /** What carries some of them. */
+  readonly #runs = new Set<Operation>();
+  /** Those of both that wait for a route or a retry. */
   readonly #parked = new Set<Operation>();
   #sweeping: (() => void) | null = null;
   #closing = false;
@@ -106,6 +116,10 @@ export class OperationRunner {
       waitsForAll: (operation) => this.#windows.waitsForAll(operation),
       begin: (operation, now) => this.#begin(operation, now),
       expire: (operation) => this.#expire(operation),
+    });
+    this.#gatherer = new Gatherer(clock, (operation) => {
+      if (operation.members !== null) this.#runs.add(operation);
+      this.#dispatch(operation, clock.now());
     });
     this.#dialer = new Dialer(options, this.cluster, {
       sending: (operation) => this.#sending(operation),
@@ -182,7 +196,23 @@ export class OperationRunner {
     this.#inFlightBytes += operation.bytes;
     if (this.#budget.isDrawn) this.#budget.earn();
     if (operation.isReplicaRead) this.#hedging.earn();
-    this.#dispatch(operation, now);
+    const isBusy =
+      this.#inFlight.size >= (this.#options.gatherFrom ?? GATHER_FROM) || !this.#gatherer.isEmpty;
+    const lane = isBusy ? this.#laneToGather(operation, now) : null;
+    if (lane?.takesRuns) this.#gatherer.add(operation, lane, now);
+    else this.#dispatch(operation, now);
+  }
+
+  /** The way of a call for a key that only its leader answers; null for others, and while there is none. */
+  #laneToGather(call: Operation, now: number): Lane | null {
+    if (call.range !== null || call.isReplicaRead || this.cluster.partitions === 0) return null;
+    this.#locate(call);
+    this.#markSalted(call, now);
+    return call.isSalted ? null : this.#route(call, now);
+  }
+
+  #markSalted(operation: Operation, now: number): void {
+    if (operation.isSpreadable && this.#hotKeys.mark(operation, now)) this.#hedging.earn();
   }
 
   /** Returns why an operation cannot be taken; null: it can. */
@@ -202,7 +232,11 @@ export class OperationRunner {
     return overloaded(`${size} operations with ${bytes} bytes are open in this client`);
   }
 
-  #cancel(operation: Operation): void {
+  /** The calls of a run have one signal. */
+  #cancel(call: Operation): void {
+    const operation = call.run ?? call;
+    // Its calls are just being ended, or sent alone.
+    if (operation.state === 'ended') return;
     operation.withdraw();
     this.#fail(operation, attempts.cancelledError(operation));
   }
@@ -228,7 +262,7 @@ export class OperationRunner {
     if (this.#destroyed) return;
     this.#closing = true;
     this.#destroyed = true;
-    for (const operation of this.open) {
+    for (const operation of [...this.#runs, ...this.open.filter(({ run }) => run === null)]) {
       operation.withdraw();
       this.#failWith(operation, 'CLOSED', 'the client was closed', operation.lastError);
     }
@@ -251,7 +285,7 @@ export class OperationRunner {
   }
 
   #moved(leaders: ReadonlyMap<number, string>): void {
-    for (const operation of [...this.#inFlight]) {
+    for (const operation of [...this.#inFlight, ...this.#runs]) {
       const leader = leaders.get(operation.askedPartition);
       const isThere = operation.state === 'sent' || operation.state === 'queued';
       const isLeft =
@@ -292,7 +326,9 @@ export class OperationRunner {
   #answered(asked: Operation, reply: Reply): void {
     if (reply.rows) asked.collect(reply.rows);
     if (!reply.end) return;
+    if (!this.#gatherer.isEmpty) this.#gatherer.lookSoon();
     if (reply.failure) return this.#failed(asked, fromFailure(reply.failure));
+    if (asked.members !== null) return this.#runAnswered(asked, reply);
     const operation = asked.hedgeOf ?? asked;
     if (operation !== asked) {
       operation.withdraw();
@@ -300,7 +336,22 @@ export class OperationRunner {
     }
     if (operation.isSpreadable && this.#hotKeys.isClosed(operation, reply.receipt, this.#clock.now()))
       return this.#startOver(operation);
-    this.#note(operation, asked, reply);
+    this.#note(operation, asked, reply, this.#clock.now());
+    this.#resolve(operation, reply);
+  }
+
+  #runAnswered(run: Operation, reply: Reply): void {
+    const now = this.#clock.now();
+    this.#note(run, run, reply, now);
+    this.#endRun(run).forEach((call, at) => {
+      const own = replyFor(reply, at);
+      if (own === null) return this.#goAlone(call, null);
+      if (own !== reply) this.#note(call, call, own, now);
+      this.#resolve(call, own);
+    });
+  }
+
+  #resolve(operation: Operation, reply: Reply): void {
     let result: unknown;
     try {
       result = operation.spec.resultOf(reply, operation);
@@ -316,23 +367,26 @@ export class OperationRunner {
   }
 
   /** Takes from an answer what later operations go by. `asked` is the attempt that was answered. */
-  #note(operation: Operation, asked: Operation, reply: Reply): void {
+  #note(operation: Operation, asked: Operation, reply: Reply, now: number): void {
     const { receipt, value } = reply;
     const { sequences, spec, sentAt } = operation;
     const { session } = spec;
-    const now = this.#clock.now();
     if (receipt) {
       if (!receipt.conditionFailed) this.#windows.told(operation, receipt.durability);
       sequences?.observe(receipt.logTime);
       if (operation.saltSet > 0) operation.noteCommitted(receipt.version);
       else session?.wrote(receipt);
     }
-    if (value) session?.read(value, asked.get);
+    if (value) {
+      session?.read(value, asked.get);
+      this.#gatherer.sawValue(value.value.length);
+    }
     if (asked.isSpreadable) this.#hotKeys.note(asked, reply, now);
     if (asked.isHedgeable) this.#hedging.answered(now - sentAt);
   }
 
   #failed(operation: Operation, error: RingkeepError): void {
+    if (operation.members !== null && this.#breaksUp(operation, error)) return;
     const goesHome = operation.isSpreadable && this.#hotKeys.goesHome(operation, error);
     if (operation.hedgeOf !== null) return operation.endHedge();
     const now = this.#clock.now();
@@ -346,6 +400,31 @@ export class OperationRunner {
     operation.state = 'parked';
     const context = { retry: this.#options.retry, budget: this.#budget, random: this.#random, now, redirect };
     this.#follow(attempts.judge(operation, error, context), operation, error, now);
+  }
+
+  /** Takes a run apart after a failed attempt, or begins the inquiry that allows it; false: it stays whole. */
+  #breaksUp(run: Operation, error: RingkeepError): boolean {
+    const fate = fateOf(run, error);
+    if (error.code === 'VERSION_MISMATCH') this.#gatherer.avoid(run.partition, this.#clock.now());
+    if (fate === 'apart') {
+      const passing = retryClass(error.code) === 'never' ? null : error;
+      for (const call of this.#endRun(run)) this.#goAlone(call, passing);
+    } else if (fate === 'inquiry') {
+      run.isInquiry = true;
+      run.lane = null;
+      this.#dispatch(run, this.#clock.now());
+    }
+    return fate !== 'whole';
+  }
+
+  /** Sends a call whose run has had no effect: at once, or after the pause that a passing trouble asks for. */
+  #goAlone(call: Operation, trouble: RingkeepError | null): void {
+    call.attempt = trouble === null ? 0 : call.run!.attempt;
+    call.run = null;
+    if (this.#destroyed) this.#failWith(call, 'CLOSED', 'the client was closed');
+    else if (call.spec.signal?.aborted) this.#cancel(call);
+    else if (trouble === null) this.#dispatch(call, this.#clock.now());
+    else this.#failed(call, trouble);
   }
 
   #follow(verdict: attempts.Verdict, operation: Operation, error: RingkeepError, now: number): void {
@@ -377,7 +456,7 @@ export class OperationRunner {
   /** Sends the next attempt, or lets the operation wait for what that needs: a route, a sequence. */
   #dispatch(operation: Operation, now: number): void {
     if (operation.partition < 0 && this.cluster.partitions > 0 && !this.#locate(operation)) return;
-    if (operation.isSpreadable && this.#hotKeys.mark(operation, now)) this.#hedging.earn();
+    this.#markSalted(operation, now);
     const lane = this.#route(operation, now);
     if (lane === null) return this.#park(operation, now + ROUTE_POLL_MS, true);
     this.#parked.delete(operation);
@@ -389,6 +468,8 @@ export class OperationRunner {
     }
     if (!lane.knows(operation)) {
       const text = `${lane.address} speaks an earlier protocol, which has no such ${kind}`;
+      if (operation.members !== null)
+        return this.#failed(operation, new RingkeepError('VERSION_MISMATCH', text));
       return this.#failWith(operation, 'VERSION_MISMATCH', text);
     }
     if (operation.isDeduplicated) {
@@ -441,6 +522,10 @@ export class OperationRunner {
   }
 
   #fail(operation: Operation, error: RingkeepError): void {
+    if (operation.members !== null) {
+      for (const call of this.#endRun(operation)) this.#fail(call, attempts.copyOf(error));
+      return;
+    }
     this.#end(operation);
     if (error.code === 'WRITE_LOST')
       operation.spec.session?.lost(operation.partition, error.epoch ?? 0, operation.get);
@@ -471,6 +556,13 @@ export class OperationRunner {
     if (this.#closing && this.#isIdle) setImmediate(() => this.destroy());
   }
 
+  /** Returns its calls, which have to be ended or sent now. */
+  #endRun(run: Operation): readonly Operation[] {
+    this.#runs.delete(run);
+    this.#end(run);
+    return run.members!;
+  }
+
   #releaseSequence(operation: Operation): void {
     if (!this.#windows.release(operation) || this.#destroyed) return;
     const now = this.#clock.now();
@@ -494,8 +586,10 @@ export class OperationRunner {
 
   #sweep(): void {
     const now = this.#clock.now();
-    this.#backlog.sweep(now, this.#inFlight);
-    for (const operation of this.#inFlight) {
+    const begun = [...this.#runs, ...this.#inFlight];
+    this.#backlog.sweep(now, begun);
+    for (const operation of begun) {
+      if (operation.state === 'carried' || operation.state === 'ended') continue;
       if (now >= operation.deadline) this.#expire(operation);
       else if (operation.state === 'sent' && now >= operation.attemptDeadline)
         this.#abandonAttempt(operation, 'DEADLINE_EXCEEDED', 'no answer to this attempt');

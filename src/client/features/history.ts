@@ -173,7 +173,7 @@ export class HistoryRecorder implements Recorder {
 
   #add(operation: Operation, output: HistoryOutput): void {
     const { kind } = operation.spec;
-    if (kind !== 'scan' && kind !== 'watch' && kind !== 'batch' && kind !== 'salt')
+    if (kind !== 'scan' && kind !== 'watch' && kind !== 'batch' && kind !== 'gets' && kind !== 'salt')
       this.#write(operation, { ...operation.spec, kind }, output);
   }
 

@@ -18,6 +18,7 @@ import {
   KEYSPACE_BYTES_MAX,
   REQUEST_TIMEOUT_MS,
   REQUEST_TIMEOUT_MS_MAX,
+  RUN_OPERATIONS_MAX,
   SALT_COPIES_MAX,
   TTL_MS_MAX,
 } from '../../common/limits.ts';
@@ -26,6 +27,7 @@ import {
   type AckName,
   type BatchItem,
   batchBytes,
+  callsOf,
   dependsOnValue,
   heldBytes,
   type Request,
@@ -54,6 +56,7 @@ export function checkRequest(request: Request, valueBytesMax: number): RingkeepE
     return invalid(
       'only a get can be asked of a copy, and only an increment without a result of a sub-counter',
     );
+  if (operation === 'gets') return checkGets(request);
   if (operation === 'salt') return checkSalt(request);
   return checkWrite(request, valueBytesMax);
 }
@@ -70,6 +73,16 @@ function checkGet({ get, saltIn }: Request): RingkeepError | null {
   const isMark = ({ index, epoch }: SessionMark): boolean => isCount(index) && isCount(epoch);
   if (isCount(get.sessionIndex) && isCount(get.maxStalenessMs) && get.early.every(isMark)) return null;
   return invalid('bad numbers in a get');
+}
+
+function checkGets({ gets }: Request): RingkeepError | null {
+  if (!gets?.keys.length || gets.keys.length > RUN_OPERATIONS_MAX)
+    return invalid(`a run has 1 to ${RUN_OPERATIONS_MAX} gets`);
+  for (const key of gets.keys) {
+    const problem = checkKey(key);
+    if (problem !== null) return problem;
+  }
+  return null;
 }
 
 function checkSalt({ salt }: Request): RingkeepError | null {
@@ -98,9 +111,11 @@ function checkRange({ scan, watch, keyspace }: Request): RingkeepError | null {
   return watch && !isCount(watch.after) ? invalid('indexes start at 1') : null;
 }
 
+const UNSEQUENCED = new Set<Request['operation']>(['get', 'gets', 'scan', 'watch', 'salt']);
+
 /** Whether a request has a place in a deduplication session: neither reads have, nor what can be repeated. */
 function isDeduplicated({ operation }: Request): boolean {
-  return operation !== 'get' && operation !== 'scan' && operation !== 'watch' && operation !== 'salt';
+  return !UNSEQUENCED.has(operation);
 }
 
 /** Checks who asks; null when that is well formed. */
@@ -165,13 +180,15 @@ function checkBatch({ key, condition, batch }: Request, valueBytesMax: number): 
     const text = `at most ${BATCH_DEPENDING_MAX} operations of a batch depend on values, not ${depending}`;
     return new RingkeepError('BATCH_TOO_LARGE', text);
   }
+  if (batch?.run && (depending > 0 || items.length > RUN_OPERATIONS_MAX))
+    return invalid(`a run has up to ${RUN_OPERATIONS_MAX} puts and deletes, without conditions`);
   const tag = asBuffer(hashTag(key));
   const names = new Set<string>();
   for (const item of items) {
     if (item.operation === undefined) return invalid('a batch with an empty operation');
     const problem = checkKey(item.key) ?? checkItem(item, valueBytesMax);
     if (problem !== null) return problem;
-    if (!tag.equals(hashTag(item.key))) {
+    if (!batch?.run && !tag.equals(hashTag(item.key))) {
       const text = 'the keys of a batch have one hash tag: write the same {tag} into each of them';
       return new RingkeepError('CROSS_PARTITION', text);
     }
@@ -233,6 +250,12 @@ export function partitionFor({ scan, watch, key }: Request, partitions: number):
   return (scan ?? watch)?.partition ?? partitionOf(key, partitions);
 }
 
+/** Whether a request is a run with a key of another partition than `home`. */
+export function strays({ batch, gets }: Request, home: number, partitions: number): boolean {
+  if (gets) return gets.keys.some((key) => partitionOf(key, partitions) !== home);
+  return batch?.run === true && batch.items.some(({ key }) => partitionOf(key, partitions) !== home);
+}
+
 // ---------------------------------------------------------------- bounds
 
 /** The handle of a request that has come at `now`. */
@@ -244,7 +267,13 @@ export function handleOf(
 ): RequestHandle {
   const asked = request.timeLeftMs > 0 ? request.timeLeftMs : REQUEST_TIMEOUT_MS;
   const deadline = now + Math.min(asked, REQUEST_TIMEOUT_MS_MAX);
-  return { connection, id: request.id, bytes: requestBytes(request, valueBytesMax), deadline };
+  return {
+    connection,
+    id: request.id,
+    bytes: requestBytes(request, valueBytesMax),
+    deadline,
+    calls: callsOf(request),
+  };
 }
 
 /**

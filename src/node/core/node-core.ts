@@ -20,7 +20,7 @@ import {
   toFailure,
 } from '../../wire/protocol/index.ts';
 import type { WalAppend } from '../wal/index.ts';
-import { checkClient, checkRequest, handleOf, OpenRequests, partitionFor } from './admission.ts';
+import { checkClient, checkRequest, handleOf, OpenRequests, partitionFor, strays } from './admission.ts';
 import { type CoreFigures, leaderFigures } from './figures.ts';
 import {
   type CoreEvent,
@@ -223,7 +223,7 @@ export class NodeCore implements Host {
         details,
       );
       const reply: Reply = { id: request.id, end: true, result: 'failure', failure: toFailure(error) };
-      this.#effects.replies.push({ connection, reply });
+      this.#effects.replies.push({ connection, reply, calls: handle.calls });
       return;
     }
     const client = request.clientId.byteLength > 0 ? request.clientId : clientId;
@@ -248,6 +248,8 @@ export class NodeCore implements Host {
       const message = `partition ${partition} has nothing of that`;
       return this.fail(handle, new RingkeepError('INVALID_ARGUMENT', message));
     }
+    if (strays(request, home, topology.partitionCount))
+      return this.fail(handle, new RingkeepError('CROSS_PARTITION', 'the keys of a run have one partition'));
     const driver = this.replicas.drivers.get(partition);
     const { get } = request;
     if (driver?.replica.usable === true && get && get.level !== 'READ_LINEARIZABLE' && partition === home) {
@@ -509,6 +511,7 @@ export class NodeCore implements Host {
     this.#effects.replies.push({
       connection: handle.connection,
       reply: { id: handle.id, end: true, ...result },
+      calls: result.values?.values.length ?? handle.calls,
     });
   }
 

@@ -9,7 +9,7 @@ import type { GetOperation, PeerMessage, ReplicaReport, Request } from '../../wi
 import type { Host, RequestHandle } from './host/index.ts';
 import { relayOrder } from './hot-keys/index.ts';
 import { Leadership, REPORT_MS, type Shared } from './leadership.ts';
-import { LocalReads, QuorumReads, SharedGets, scan } from './reads/index.ts';
+import { LocalReads, QuorumReads, readRun, SharedGets, scan } from './reads/index.ts';
 import { Follower, type Leader, Replica, type ReplicaStart } from './replication/index.ts';
 import { ReplicaScrubs } from './scrub/index.ts';
 import { type Entry, isSaltCommand, userKey, type WriteResult } from './state/index.ts';
@@ -49,12 +49,14 @@ export class ReplicaDriver {
     const leadership = this.leadership!;
     const { leader, writes, readIndex, watches, salting } = leadership;
     const { operation, keyspace } = request;
-    leader.requests += 1;
+    leader.requests += handle.calls;
     if (request.get && home !== this.replica.partition) return salting.held.read(handle, request, home);
     if (operation === 'get') {
       const key = userKey(keyspace, request.key);
       return readIndex.read(handle, () => this.#gets.add(handle, key));
     }
+    if (operation === 'gets')
+      return readIndex.read(handle, () => readRun(this.replica, salting, handle, request));
     if (operation === 'scan')
       return readIndex.read(handle, () =>
         scan(this.replica, leadership, this.#shared.views, handle, request),

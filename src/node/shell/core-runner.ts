@@ -39,7 +39,7 @@ export class CoreRunner {
   readonly streams = new Map<number, ReplyStream>();
   /** The streams of the nodes that have subscribed here. What cannot be sent is dropped; the core sends again what matters. */
   readonly peers = new Map<string, PeerPush>();
-  /** How many replies were given, by result or error code. */
+  /** How many calls were answered, by result or error code. */
   readonly replies = new Map<string, number>();
   readonly #store: Store;
   readonly #outputs: RunnerOutputs;
@@ -215,9 +215,9 @@ export class CoreRunner {
   #reply(replies: Effects['replies']): void {
     if (replies.length === 0) return;
     const batches = new Map<number, Reply[]>();
-    for (const { connection, reply } of replies) {
-      const result = reply.failure?.code ?? reply.result;
-      this.replies.set(result, (this.replies.get(result) ?? 0) + 1);
+    for (const { connection, reply, calls } of replies) {
+      const result = reply.failure?.code ?? (reply.values ? 'value' : reply.result);
+      this.replies.set(result, (this.replies.get(result) ?? 0) + calls);
       const batch = batches.get(connection);
       if (batch === undefined) batches.set(connection, [reply]);
       else batch.push(reply);

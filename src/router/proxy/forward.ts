@@ -74,8 +74,8 @@ export function askedPartition({ request, partition }: Pick<Forward, 'request' |
 }
 
 /** Returns whether the request can change anything. */
-export function isWrite(request: Request): boolean {
-  return request.operation !== 'get' && request.operation !== 'scan' && request.operation !== 'watch';
+export function isWrite({ operation }: Request): boolean {
+  return operation !== 'get' && operation !== 'gets' && operation !== 'scan' && operation !== 'watch';
 }
 
 /** Transfers the request's bytes, so that keeping it does not keep the whole message that it came in. */
@@ -91,6 +91,7 @@ export function detach(forward: Forward): void {
     if (range?.to) range.to = Buffer.from(range.to);
   }
   if (request.scan) request.scan.cursor = Buffer.from(request.scan.cursor);
+  if (request.gets) request.gets.keys = request.gets.keys.map((key) => Buffer.from(key));
   for (const item of request.batch?.items ?? []) {
     item.key = Buffer.from(item.key);
     if (item.put) item.put.value = Buffer.from(item.put.value);

@@ -8,7 +8,7 @@
 
 import type { Clock } from '../../common/clock.ts';
 import { assert, type ErrorCode, RingkeepError } from '../../common/errors.ts';
-import { PROTOCOL_MAX } from '../../common/limits.ts';
+import { PROTOCOL_MAX, RUN_PROTOCOL } from '../../common/limits.ts';
 import type { Log } from '../../common/log.ts';
 import { type ConnectionSignals, type Reconnecting, reconnecting } from '../../wire/dial/index.ts';
 import {
@@ -175,9 +175,10 @@ export class Lane {
       return this.#reject(forward, 'DEADLINE_EXCEEDED', text);
     }
     if (this.#protocol < PROTOCOL_MAX && this.#protocol < sinceProtocol(request)) {
-      // Another node that leads there later will know.
+      // A run is taken apart by its client. Anything else waits for another node to lead there.
+      const isRun = sinceProtocol(request) === RUN_PROTOCOL;
       const text = `node ${this.node} speaks an earlier protocol, which has no such ${request.operation}`;
-      const { code, message } = new RingkeepError('UNAVAILABLE', text);
+      const { code, message } = new RingkeepError(isRun ? 'VERSION_MISMATCH' : 'UNAVAILABLE', text);
       return this.#reject(forward, code, message);
     }
     const id = this.#nextId;

@@ -28,7 +28,7 @@ import {
   stoppingReply,
 } from './forward.ts';
 import { PROXY_LIMITS, type ProxyOptions, type ProxySettings, type ProxyStats } from './options.ts';
-import { type Bound, RequestCounters } from './request-counters.ts';
+import { type Bound, type CallKind, RequestCounters } from './request-counters.ts';
 import { Flight, SingleFlight, sharedKey, sharedRequest } from './single-flight.ts';
 
 /** Period of the sweep that expires and repeats, ms. No request has a timer of its own. */
@@ -218,7 +218,7 @@ export class RequestProxy implements KeyValueHandler {
 
   #refuse(stream: ClientStream, request: Request, reply: Reply): void {
     reply.id = request.id;
-    this.#count(request.operation, reply);
+    this.#count(request, reply);
     stream.queue(reply);
   }
 
@@ -234,13 +234,21 @@ export class RequestProxy implements KeyValueHandler {
     const { owner } = forward;
     if (owner === null) return;
     forward.owner = null;
-    if (!this.#flights.has(forward)) this.#count(forward.request.operation, reply);
+    if (!this.#flights.has(forward)) this.#count(forward.request, reply);
     owner.answer(forward, reply);
   }
 
-  #count(operation: Request['operation'], { failure }: Reply): void {
-    if (failure) this.counters.failed(operation, failure.code);
-    else this.counters.succeeded[operation] += 1;
+  /** A run counts as the calls that it stands for. */
+  #count({ operation, batch, gets }: Request, reply: Reply): void {
+    if (operation === 'gets') this.#countCalls('get', (reply.values?.values ?? gets!.keys).length, reply);
+    else if (batch?.run)
+      for (const { put } of batch.items) this.#countCalls(put ? 'put' : 'delete', 1, reply);
+    else this.#countCalls(operation, 1, reply);
+  }
+
+  #countCalls(operation: CallKind, calls: number, { failure }: Reply): void {
+    if (failure) this.counters.failed(operation, failure.code, calls);
+    else this.counters.succeeded[operation] += calls;
   }
 
   #flush(): void {

@@ -9,7 +9,10 @@ import { isErrorCode, type Request } from '../../wire/protocol/index.ts';
 /** Which bound refused a request: requests or bytes in total, of one node, of partitions without a leader. */
 export type Bound = 'requests' | 'bytes' | 'node' | 'held';
 
-type ByOperation = Record<Request['operation'], number>;
+/** What a client's call can be. */
+export type CallKind = Exclude<Request['operation'], 'gets'>;
+
+type ByOperation = Record<CallKind, number>;
 
 function noRequests(): ByOperation {
   return { get: 0, put: 0, delete: 0, increment: 0, scan: 0, touch: 0, batch: 0, salt: 0, watch: 0 };
@@ -30,10 +33,10 @@ export class RequestCounters {
   readonly #byCode = new Map<'OK' | ErrorCode, ByOperation>([['OK', this.succeeded]]);
 
   /** Counts a request that ended with a failure. */
-  failed(operation: Request['operation'] | undefined, code: string): void {
+  failed(operation: CallKind | undefined, code: string, calls = 1): void {
     const known = isErrorCode(code) ? code : 'INTERNAL';
     if (!this.#byCode.has(known)) this.#byCode.set(known, noRequests());
-    if (operation !== undefined) this.#byCode.get(known)![operation] += 1;
+    if (operation !== undefined) this.#byCode.get(known)![operation] += calls;
   }
 
   /** Returns the counts of answered requests that are not 0. */

@@ -44,7 +44,8 @@ beforeEach(() => {
     protocolMax: 1,
     clock: {
       now: () => 0,
-      random: () => 0,
+      soon: queueMicrotask,
+    random: () => 0,
       after: (delayMs, run) => {
         const timer = { delayMs, run };
         timers.push(timer);

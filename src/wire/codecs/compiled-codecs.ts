@@ -15,15 +15,15 @@ type Writable<T> = { -readonly [Name in keyof T]: T[Name] };
 /** The codecs, by the names of their messages. */
 export const compiledCodecs = {
   clientMessage: {
-    serialize(message: wire.ClientMessage) { const writer = new ProtoWriter(64 + message.requests.length * 256); writeClientMessage(writer, message); return writer.finish(); },
+    serialize(message: wire.ClientMessage) { const writer = new ProtoWriter(message.requests.reduce((sum, request) => sum + sizeOfRequest(request), 64)); writeClientMessage(writer, message); return writer.finish(); },
     deserialize: (bytes: Buffer) => readClientMessage(new ProtoReader(bytes), bytes.length),
   },
   serverMessage: {
-    serialize(message: wire.ServerMessage) { const writer = new ProtoWriter(64 + message.replies.length * 64); writeServerMessage(writer, message); return writer.finish(); },
+    serialize(message: wire.ServerMessage) { const writer = new ProtoWriter(message.replies.reduce((sum, reply) => sum + sizeOfReply(reply), 64)); writeServerMessage(writer, message); return writer.finish(); },
     deserialize: (bytes: Buffer) => readServerMessage(new ProtoReader(bytes), bytes.length),
   },
   peerBatch: {
-    serialize(message: wire.PeerBatch) { const writer = new ProtoWriter(1024); writePeerBatch(writer, message); return writer.finish(); },
+    serialize(message: wire.PeerBatch) { const writer = new ProtoWriter(message.messages.reduce((sum, each) => sum + sizeOfPeerMessage(each), 64)); writePeerBatch(writer, message); return writer.finish(); },
     deserialize: (bytes: Buffer) => readPeerBatch(new ProtoReader(bytes), bytes.length),
   },
   unaryRequest: {
@@ -189,6 +189,7 @@ function writeRequest(writer: ProtoWriter, message: wire.Request, bytesMax: numb
   if (message.scan) { const max = message.scan.cursor.length + (message.scan.from?.length ?? 0) + (message.scan.to?.length ?? 0) + (message.scan.view?.length ?? 0) * 3 + 160, mark = writer.begin(16, max); writeScanOperation(writer, message.scan); writer.end(mark); }
   if (message.touch) { const max = 12, mark = writer.begin(18, max); writeTouchOperation(writer, message.touch); writer.end(mark); }
   if (message.batch) { const max = bytesMax, mark = writer.begin(19, max); writeBatchOperation(writer, message.batch); writer.end(mark); }
+  if (message.gets) { const max = bytesMax, mark = writer.begin(27, max); writeGetsOperation(writer, message.gets); writer.end(mark); }
   if (message.idempotencyKey) writer.bytes(20, message.idempotencyKey);
   if (message.sharedReads) writer.uint(21, message.sharedReads);
   if (message.saltIn) writer.uint(22, message.saltIn);
@@ -198,7 +199,7 @@ function writeRequest(writer: ProtoWriter, message: wire.Request, bytesMax: numb
   if (message.watch) { const max = message.watch.from.length + message.watch.to.length + 160, mark = writer.begin(26, max); writeWatchOperation(writer, message.watch); writer.end(mark); }
 }
 function readRequest(reader: ProtoReader, outer: number, before?: wire.Request): wire.Request {
-  const message: Writable<wire.Request> = { id: 0, timeLeftMs: 0, keyspace: '', key: EMPTY_BYTES, clientId: EMPTY_BYTES, sequence: 0, lowWater: 0, sessionTime: 0, attempt: 0, ack: 'ACK_QUORUM', traceParent: '', condition: null, operation: undefined as never, get: null, put: null, delete: null, increment: null, scan: null, touch: null, batch: null, salt: null, watch: null, sharedReads: 0, idempotencyKey: EMPTY_BYTES, saltIn: 0, saltSet: 0, beside: 0 };
+  const message: Writable<wire.Request> = { id: 0, timeLeftMs: 0, keyspace: '', key: EMPTY_BYTES, clientId: EMPTY_BYTES, sequence: 0, lowWater: 0, sessionTime: 0, attempt: 0, ack: 'ACK_QUORUM', traceParent: '', condition: null, operation: undefined as never, get: null, put: null, delete: null, increment: null, scan: null, touch: null, batch: null, salt: null, watch: null, gets: null, sharedReads: 0, idempotencyKey: EMPTY_BYTES, saltIn: 0, saltSet: 0, beside: 0 };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.id = reader.uint();
     else if (field === 2) message.timeLeftMs = reader.uint();
@@ -221,6 +222,7 @@ function readRequest(reader: ProtoReader, outer: number, before?: wire.Request):
     else if (field === 19) { if (message.operation) message[message.operation] = null; message.batch = readBatchOperation(reader, reader.enter()); message.operation = 'batch'; }
     else if (field === 24) { if (message.operation) message[message.operation] = null; message.salt = readSaltOperation(reader, reader.enter()); message.operation = 'salt'; }
     else if (field === 26) { if (message.operation) message[message.operation] = null; message.watch = readWatchOperation(reader, reader.enter()); message.operation = 'watch'; }
+    else if (field === 27) { if (message.operation) message[message.operation] = null; message.gets = readGetsOperation(reader, reader.enter()); message.operation = 'gets'; }
     else if (field === 21) message.sharedReads = reader.uint();
     else if (field === 20) message.idempotencyKey = reader.bytes();
     else if (field === 22) message.saltIn = reader.uint();
@@ -253,9 +255,10 @@ function writeReply(writer: ProtoWriter, message: wire.Reply, bytesMax: number):
   if (message.failure) writer.element(5, failureCodec.serialize(message.failure));
   if (message.rows) { const max = bytesMax, mark = writer.begin(6, max); writeRows(writer, message.rows); writer.end(mark); }
   if (message.changes) { const max = bytesMax, mark = writer.begin(7, max); writeChanges(writer, message.changes); writer.end(mark); }
+  if (message.values) { const max = bytesMax, mark = writer.begin(8, max); writeValues(writer, message.values); writer.end(mark); }
 }
 function readReply(reader: ProtoReader, outer: number): wire.Reply {
-  const message: Writable<wire.Reply> = { id: 0, end: false, result: undefined as never, value: null, receipt: null, failure: null, rows: null, changes: null };
+  const message: Writable<wire.Reply> = { id: 0, end: false, result: undefined as never, value: null, receipt: null, failure: null, rows: null, changes: null, values: null };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.id = reader.uint();
     else if (field === 2) message.end = reader.bool();
@@ -264,6 +267,7 @@ function readReply(reader: ProtoReader, outer: number): wire.Reply {
     else if (field === 5) { message.failure = failureCodec.deserialize(reader.bytes()); message.result = 'failure'; }
     else if (field === 6) { message.rows = readRows(reader, reader.enter()); message.result = 'rows'; }
     else if (field === 7) { message.changes = readChanges(reader, reader.enter()); message.result = 'changes'; }
+    else if (field === 8) { message.values = readValues(reader, reader.enter()); message.result = 'values'; }
     else reader.skip();
   reader.leave(outer);
   return message;
@@ -470,11 +474,13 @@ function readTouchOperation(reader: ProtoReader, outer: number): wire.TouchOpera
 
 function writeBatchOperation(writer: ProtoWriter, message: wire.BatchOperation): void {
   for (const item of message.items) { const max = item.key.length + (item.put?.value.length ?? 0) + 96, mark = writer.begin(1, max); writeBatchItem(writer, item); writer.end(mark); }
+  if (message.run) writer.bool(2, message.run);
 }
 function readBatchOperation(reader: ProtoReader, outer: number): wire.BatchOperation {
-  const message: Writable<wire.BatchOperation> = { items: [] };
+  const message: Writable<wire.BatchOperation> = { items: [], run: false };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) { reader.count(1); message.items.push(readBatchItem(reader, reader.enter())); }
+    else if (field === 2) message.run = reader.bool();
     else reader.skip();
   reader.leave(outer);
   return message;
@@ -519,6 +525,18 @@ function readWatchOperation(reader: ProtoReader, outer: number): wire.WatchOpera
     else if (field === 7) message.keysOnly = reader.bool();
     else if (field === 8) message.bytesMax = reader.uint();
     else if (field === 9) message.waitMs = reader.uint();
+    else reader.skip();
+  reader.leave(outer);
+  return message;
+}
+
+function writeGetsOperation(writer: ProtoWriter, message: wire.GetsOperation): void {
+  for (const item of message.keys) writer.element(1, item);
+}
+function readGetsOperation(reader: ProtoReader, outer: number): wire.GetsOperation {
+  const message: Writable<wire.GetsOperation> = { keys: [] };
+  for (let field = reader.next(); field !== 0; field = reader.next())
+    if (field === 1) { reader.count(1); message.keys.push(reader.bytes()); }
     else reader.skip();
   reader.leave(outer);
   return message;
@@ -585,6 +603,18 @@ function readChanges(reader: ProtoReader, outer: number): wire.Changes {
     if (field === 1) message.changes.push(readChange(reader, reader.enter(), message.changes.at(-1)));
     else if (field === 2) message.index = reader.uint();
     else if (field === 3) message.more = reader.bool();
+    else reader.skip();
+  reader.leave(outer);
+  return message;
+}
+
+function writeValues(writer: ProtoWriter, message: wire.Values): void {
+  for (const item of message.values) { const max = item.value.length + 200, mark = writer.begin(1, max); writeValue(writer, item); writer.end(mark); }
+}
+function readValues(reader: ProtoReader, outer: number): wire.Values {
+  const message: Writable<wire.Values> = { values: [] };
+  for (let field = reader.next(); field !== 0; field = reader.next())
+    if (field === 1) message.values.push(readValue(reader, reader.enter()));
     else reader.skip();
   reader.leave(outer);
   return message;

@@ -78,7 +78,7 @@ export interface Request {
   ack: AckName;
   traceParent: string; // of the caller, as in W3C Trace Context; servers hand it on, and do nothing else with it
   condition?: Condition | null; // put, delete and touch; absent: none
-  operation: 'get' | 'put' | 'delete' | 'increment' | 'scan' | 'touch' | 'batch' | 'salt' | 'watch'; // names the field that is set
+  operation: 'get' | 'put' | 'delete' | 'increment' | 'scan' | 'touch' | 'batch' | 'salt' | 'watch' | 'gets'; // names the field that is set
   get?: GetOperation | null;
   put?: PutOperation | null;
   delete?: DeleteOperation | null;
@@ -88,6 +88,7 @@ export interface Request {
   batch?: BatchOperation | null;
   salt?: SaltOperation | null;
   watch?: WatchOperation | null;
+  gets?: GetsOperation | null;
   sharedReads?: number; // of routers: so many more gets of clients are answered by this one
   idempotencyKey?: Uint8Array; // writes: the application's own, up to 64 bytes; kept with the result for a day
   saltIn?: number; // 1 more than the partition whose copy of the key is read, or whose sub-counter is incremented; 0: the key itself. Since protocol 3
@@ -106,6 +107,10 @@ export interface GetOperation {
   sessionIndex: number; // of READ_SESSION: what the session has seen of this partition; 0: nothing
   early: SessionMark[]; // of READ_SESSION: what was acknowledged to it before it was committed
   maxStalenessMs: number; // of READ_STALE; 0: any
+}
+/** A run of up to 128 linearizable gets in the partition of `Request.key`. It is no snapshot. Since protocol 5. */
+export interface GetsOperation {
+  keys: Uint8Array[];
 }
 export interface SessionMark {
   index: number;
@@ -130,6 +135,7 @@ export interface TouchOperation {
 /** Several writes and checks, all or nothing, under one version. All keys have one hash tag, `Request.key` is one of them; no key comes twice. If a condition fails, the receipt says `condition_failed`, and its items say which one. */
 export interface BatchOperation {
   items: BatchItem[];
+  run?: boolean; // up to 128 puts and deletes without conditions, whose keys need only share their partition. Since protocol 5
 }
 /** One command of a batch. */
 export interface BatchItem {
@@ -188,12 +194,17 @@ export interface WatchOperation {
 export interface Reply {
   id: number;
   end: boolean; // no more replies for this id
-  result: 'value' | 'receipt' | 'failure' | 'rows' | 'changes'; // names the field that is set
+  result: 'value' | 'receipt' | 'failure' | 'rows' | 'changes' | 'values'; // names the field that is set
   value?: Value | null;
   receipt?: Receipt | null;
   failure?: Failure | null;
   rows?: Rows | null;
   changes?: Changes | null;
+  values?: Values | null;
+}
+/** The answers to the first keys of a GetsOperation. Those left over are to be asked for one by one. */
+export interface Values {
+  values: Value[];
 }
 export interface Value {
   found: boolean;

@@ -38,6 +38,8 @@ export function sizeOfRequest(request: Request): number {
     for (const { key, put } of request.batch.items)
       size += bytes(key) + 3 * NESTED + 6 * NUMBER + bytes(put?.value ?? NO_BYTES);
   }
+  // Generous, so that a message of short keys stays within MESSAGE_ITEMS_MAX.
+  if (request.gets) size += sizeOfAll(request.gets.keys) + request.gets.keys.length * 2 * NUMBER;
   if (request.idempotencyKey !== undefined) size += bytes(request.idempotencyKey);
   return size;
 }
@@ -51,14 +53,20 @@ export const CREDIT_BYTES = NESTED + 2 * NUMBER;
 const ITEM_HELD_BYTES = 400;
 
 /** Returns what a request holds in memory beside its fixed cost: keys, values, and the objects of a batch. */
-export function heldBytes({ key, put, batch, idempotencyKey, scan, watch }: Request): number {
+export function heldBytes({ key, put, batch, gets, idempotencyKey, scan, watch }: Request): number {
   let size = key.length + (put?.value.length ?? 0) + (idempotencyKey?.length ?? 0);
   const range = scan ?? watch;
   if (range) size += (range.from?.length ?? 0) + (range.to?.length ?? 0) + (scan?.cursor.length ?? 0);
   for (const item of batch?.items ?? []) {
     size += item.key.length + (item.put?.value.length ?? 0) + ITEM_HELD_BYTES;
   }
+  if (gets) for (const each of gets.keys) size += each.length + ITEM_HELD_BYTES;
   return size;
+}
+
+/** Returns how many calls of a client a request stands for: several, if it is a run. */
+export function callsOf({ batch, gets }: Request): number {
+  return gets?.keys.length ?? (batch?.run ? batch.items.length : 1);
 }
 
 function sizeOfRows(rows: Rows): number {
@@ -89,6 +97,7 @@ function sizeOfValue({ value, salts }: Value): number {
 export function sizeOfReply(reply: Reply): number {
   let size = 2 * NESTED + 2 * NUMBER;
   if (reply.value) size += sizeOfValue(reply.value);
+  if (reply.values) for (const value of reply.values.values) size += NESTED + sizeOfValue(value);
   if (reply.receipt) size += 11 * NUMBER + 12 + reply.receipt.items.length * (NESTED + 3 * NUMBER);
   if (reply.receipt?.salts) size += sizeOfSalts(reply.receipt.salts);
   if (reply.failure) {

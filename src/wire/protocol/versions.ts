@@ -8,12 +8,19 @@
  *     3   PeerMessage.copy_order, copy_reply, counter_order and counter_reply, which are not sent to others; of requests, increments of
  *         sub-counters
  *     4   of requests: watches, and scans with a range, a direction, a bound of rows, or a read view
+ *     5   of requests: runs (Request.gets, BatchOperation.run)
  *
  * A version that is added here gets a number in limits.ts, and its predecessor stays, behind `--protocol-max` (docs/UPGRADES.md).
  * INVARIANT: a leader that speaks version 1 takes whatever names its round for a hash, so nothing without one is sent to it: equal
  * empty hashes of two damaged replicas would be a quorum against the good one.
  */
-import { PROTOCOL_MIN, RANGE_PROTOCOL, SALT_PROTOCOL, SCRUB_PROTOCOL } from '../../common/limits.ts';
+import {
+  PROTOCOL_MIN,
+  RANGE_PROTOCOL,
+  RUN_PROTOCOL,
+  SALT_PROTOCOL,
+  SCRUB_PROTOCOL,
+} from '../../common/limits.ts';
 import type { PeerMessage, Request, ScanOperation } from './messages.ts';
 
 const SALT_BODIES = new Set<PeerMessage['body']>(['copyOrder', 'copyReply', 'counterOrder', 'counterReply']);
@@ -35,7 +42,11 @@ function isRanged(scan: ScanOperation): boolean {
 }
 
 /** Returns the first protocol version that knows what a request asks for; to earlier ones it must not be sent. */
-export function sinceProtocol({ scan, watch, saltSet }: Pick<Request, 'scan' | 'watch' | 'saltSet'>): number {
+export function sinceProtocol(
+  request: Pick<Request, 'scan' | 'watch' | 'saltSet' | 'gets' | 'batch'>,
+): number {
+  const { scan, watch, saltSet, gets, batch } = request;
+  if (gets || batch?.run) return RUN_PROTOCOL;
   if (watch || (scan && isRanged(scan))) return RANGE_PROTOCOL;
   return saltSet ? SALT_PROTOCOL : PROTOCOL_MIN;
 }

@@ -22,6 +22,7 @@ import {
 } from '../../common/limits.ts';
 import {
   type Credit,
+  callsOf,
   heldBytes,
   type Reply,
   type Request,
@@ -80,12 +81,13 @@ interface Resumed {
 }
 
 function isRead({ operation }: Request): boolean {
-  return operation === 'get' || operation === 'scan';
+  return operation === 'get' || operation === 'gets' || operation === 'scan';
 }
 
 function unitsOfRequest(request: Request): number {
   // It waits for news most of the time, and must not take the place of work.
-  return request.operation === 'watch' ? 0 : unitsOf(heldBytes(request));
+  if (request.operation === 'watch') return 0;
+  return unitsOf(heldBytes(request)) + Math.floor(callsOf(request) / RUN_CALLS_PER_UNIT);
 }
 
 /** The requests of one stream that have no end mark yet: those with the handler, and those that wait for a share or for room. */
@@ -141,7 +143,7 @@ export class StreamAdmission {
 
   /** What is told instead of a reply that is too long, or that the client does not read; null: the reply itself. */
   refuseReply(reply: Reply): RingkeepError | null {
-    if (!reply.value && !reply.rows && !reply.changes) return null;
+    if (!reply.value && !reply.values && !reply.rows && !reply.changes) return null;
     if (sizeOfReply(reply) > ITEM_BYTES_MAX)
       return new RingkeepError('MESSAGE_TOO_LARGE', 'the reply does not fit into a message');
     // A part of what is free: those who read get through, however many there are who do not.
@@ -284,6 +286,8 @@ const HEAVY_UNITS = 8;
 const OVERDRAWN_UNITS = 1;
 /** Pauses end after this at the latest: what has waited for a failover must not be paid for tenfold. */
 const PAUSE_MS_MAX = 2_000;
+/** Calls of a run that cost about as much as one more request. */
+const RUN_CALLS_PER_UNIT = 4;
 /** Bytes that cost about as much as one more request. */
 const BYTES_PER_UNIT = 16 * 1024;
 

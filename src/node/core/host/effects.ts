@@ -39,7 +39,7 @@ export interface Effects {
   readonly sealReplies: SealReply[];
   /** Replicas whose report changed. */
   readonly reports: ReplicaReport[];
-  readonly replies: { readonly connection: number; readonly reply: Reply }[];
+  readonly replies: { readonly connection: number; readonly reply: Reply; readonly calls: number }[];
   readonly events: CoreEvent[];
   /** What changed of the topology, to be persisted and pushed to those who watch; null: nothing. */
   topologyChanged: Topology | null;

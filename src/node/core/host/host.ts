@@ -20,6 +20,8 @@ export interface RequestHandle {
   readonly bytes: number;
   /** On the core's monotonic clock, ms. */
   readonly deadline: number;
+  /** Of the client that it stands for: several, if it is a run. */
+  readonly calls: number;
 }
 
 /** The body of a peer message: what `Host.send` puts into its envelope. */

@@ -84,13 +84,14 @@ export class HotKeyFinder {
 
   /** Counts a request that is carried out here. */
   note(partition: number, request: Request): void {
-    const { operation, keyspace, batch } = request;
+    const { operation, keyspace, batch, gets } = request;
     if (operation === 'scan' || operation === 'watch' || operation === 'salt') return;
     if (operation === 'get') {
       // Gets that a router has made one are one request.
       const led = request.get?.level === 'READ_LINEARIZABLE' ? 1 : 0;
       this.#count(partition, keyspace, request.key, 1 + (request.sharedReads ?? 0), 0, led);
-    } else if (batch == null) this.#count(partition, keyspace, request.key, 0, 1, 0);
+    } else if (gets) for (const key of gets.keys) this.#count(partition, keyspace, key, 1, 0, 1);
+    else if (batch == null) this.#count(partition, keyspace, request.key, 0, 1, 0);
     else for (const item of batch.items) this.#count(partition, keyspace, item.key, 0, 1, 0);
   }
 

@@ -3,6 +3,7 @@ export type { AtLeader } from './at-leader.ts';
 export { LocalReads } from './local-reads.ts';
 export { QuorumReads } from './quorum-reads.ts';
 export { ReadViews } from './read-views.ts';
+export { readRun } from './run-gets.ts';
 export { pageBytes, scan, scanView } from './scans.ts';
 export { SharedGets } from './shared-gets.ts';
 export { WatchLoad } from './watch-load.ts';

@@ -78,12 +78,11 @@ export function decide(
   if ('condition' in command && !holds(command, current)) {
     return { kind: 'condition', version: current?.version ?? 0 };
   }
-  const written = { version: index, epoch };
   switch (command.kind) {
     case 'put': {
       const { codec, expiresAt, value } = command;
-      if (codec === CODEC_COUNTER) return write({ ...counterOfDigits(value), ...written, expiresAt });
-      // The usual write, by one plain literal.
+      if (codec === CODEC_COUNTER)
+        return write({ ...counterOfDigits(value), version: index, epoch, expiresAt });
       return write({ kind: 'value', codec, value, version: index, epoch, expiresAt });
     }
     case 'delete':
@@ -92,14 +91,20 @@ export function decide(
       return { kind: 'keep', version: current?.version ?? 0 };
     case 'touch': {
       const { expiresAt } = command;
-      return write({ ...current!, ...written, expiresAt });
+      return write({ ...current!, version: index, epoch, expiresAt });
     }
     case 'increment': {
       if (current !== null && current.kind !== 'counter') return { kind: 'refused', code: 'NOT_A_COUNTER' };
       const sum = countOf(current) + command.delta;
       if (!isInt64(sum)) return { kind: 'refused', code: 'COUNTER_OVERFLOW' };
       const expiresAt = current === null ? command.expiresAt : current.expiresAt;
-      return { kind: 'write', stored: { ...counterOf(sum), ...written, expiresAt }, counter: sum };
+      // One plain literal: a spread costs microseconds.
+      const { kind, codec, value } = counterOf(sum);
+      return {
+        kind: 'write',
+        stored: { kind, codec, value, version: index, epoch, expiresAt },
+        counter: sum,
+      };
     }
   }
 }
@@ -133,7 +138,7 @@ type Content = Pick<StoredValue, 'kind' | 'codec' | 'value'>;
 
 /** What a counter stores. `sum`: of 64 bits. */
 export function counterOf(sum: bigint): Content {
-  const value = Buffer.alloc(8);
+  const value = Buffer.allocUnsafe(8);
   value.writeBigInt64LE(sum);
   return { kind: 'counter', codec: 0, value };
 }
@@ -199,7 +204,8 @@ export function needsOf(command: Command): readonly Need[] {
   if (command.kind === 'expireKeys') return command.due.map(({ key }) => ({ key, whole: false }));
   if (isSaltCommand(command)) return saltKeys(command).map((key) => ({ key, whole: false }));
   if (command.kind === 'once') return [{ key: command.record, whole: true }, ...needsOf(command.write)];
-  if (command.kind === 'batch') return command.items.flatMap(needsOf);
+  if (command.kind === 'batch')
+    return command.items.some(depends) ? command.items.flatMap(needsOf) : NO_NEEDS;
   if (!('key' in command) || !depends(command)) return NO_NEEDS;
   // What is given another time to live is written anew, whole.
   return [{ key: command.key, whole: command.kind === 'touch' }];

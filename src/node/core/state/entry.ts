@@ -324,13 +324,38 @@ function readNested(bytes: Buffer): WriteCommand[] {
     if (!isWrite || condition === undefined || end > bytes.byteLength) {
       throw new UnknownEntryError(`entry with a nested command ${bytes[offset + 4]}`);
     }
-    const version = readU64(bytes, offset + 6);
-    const held: Condition = condition === 'version' ? { kind: condition, version } : { kind: condition };
-    const body = bytes.subarray(offset + NESTED_HEADER_BYTES, end);
-    commands.push(decodeBody(body, 0, kind as WriteCommand['kind'], held) as WriteCommand);
+    const held = readCondition(bytes, offset + 6, condition);
+    const body = offset + NESTED_HEADER_BYTES;
+    // The puts of runs are most of all commands: they get no view of their own.
+    if (kind === 'put') commands.push(readPut(bytes, body, end, held));
+    else
+      commands.push(
+        decodeBody(bytes.subarray(body, end), 0, kind as WriteCommand['kind'], held) as WriteCommand,
+      );
     offset = end;
   }
   return commands;
+}
+
+/** `offset`: of the version, if the condition is on one. */
+function readCondition(bytes: Buffer, offset: number, kind: Condition['kind']): Condition {
+  if (kind === 'none') return NO_CONDITION;
+  return kind === 'version' ? { kind, version: readU64(bytes, offset) } : { kind };
+}
+
+function readPut(bytes: Buffer, offset: number, end: number, condition: Condition): KeyCommand {
+  const key = readKey(bytes, offset);
+  const keyEnd = offset + 4 + key.byteLength;
+  if (keyEnd + 9 > end) throw new RangeError('a put beyond its end');
+  const expiresAt = readU64(bytes, keyEnd + 1);
+  return {
+    kind: 'put',
+    key,
+    codec: bytes[keyEnd]!,
+    expiresAt,
+    value: bytes.subarray(keyEnd + 9, end),
+    condition,
+  };
 }
 
 const WRITES: ReadonlySet<string> = new Set(['put', 'delete', 'increment', 'touch', 'check', 'batch']);
@@ -440,14 +465,8 @@ export function decodeEntry(bytes: Uint8Array): Entry {
       };
       offset += REQUEST_ID_BYTES;
     }
-    let condition: Condition = NO_CONDITION;
-    const conditionKind = CONDITIONS[flags >> 1];
-    if (conditionKind === 'version') {
-      condition = { kind: 'version', version: readU64(buffer, offset) };
-      offset += 8;
-    } else if (conditionKind === 'absent' || conditionKind === 'exists') {
-      condition = { kind: conditionKind };
-    }
+    const condition = readCondition(buffer, offset, CONDITIONS[flags >> 1]!);
+    if (condition.kind === 'version') offset += 8;
     const command = decodeBody(buffer, offset, kind, condition);
     return { epoch, index, timestamp: readU64(buffer, 20), ack, requestId, command };
   } catch (error) {
@@ -462,6 +481,7 @@ function decodeBody(
   kind: Exclude<(typeof COMMANDS)[number], ''>,
   condition: Condition,
 ): Command {
+  if (kind === 'put') return readPut(buffer, offset, buffer.byteLength, condition);
   if (kind === 'establish' || kind === 'tick' || kind === 'scrub') return { kind };
   if (kind === 'expireSessions') return { kind, before: readU64(buffer, offset) };
   if (kind === 'expireKeys') return { kind, due: readDue(buffer, offset) };
@@ -474,16 +494,5 @@ function decodeBody(
   const keyEnd = offset + 4 + key.byteLength;
   if (kind === 'delete' || kind === 'check') return { kind, key, condition };
   if (kind === 'touch') return { kind, key, expiresAt: readU64(buffer, keyEnd), condition };
-  if (kind === 'increment') {
-    return { kind, key, delta: buffer.readBigInt64LE(keyEnd), expiresAt: readU64(buffer, keyEnd + 8) };
-  }
-  const expiresAt = readU64(buffer, keyEnd + 1);
-  return {
-    kind,
-    key,
-    codec: buffer.readUInt8(keyEnd),
-    expiresAt,
-    value: buffer.subarray(keyEnd + 9),
-    condition,
-  };
+  return { kind, key, delta: buffer.readBigInt64LE(keyEnd), expiresAt: readU64(buffer, keyEnd + 8) };
 }

@@ -4,7 +4,7 @@
  * alone, so every replica takes the same ones.
  * INVARIANT: only entries that are committed and durable here are decided; decidedIndex >= appliedIndex.
  * INVARIANT: `overlay` holds exactly the decided writes that the store has not finished, so a value is looked for there first.
- * INVARIANT: a fetched value is the current one: it is forgotten when a write of its key has reached the store, and what was
+ * INVARIANT: a fetched value is the current one: it is replaced or forgotten when a write of its key has reached the store, and what was
  * being read when its key was written is not kept.
  * It knows nothing of leaders and clients: results go to the `decided` hook.
  */
@@ -86,6 +86,13 @@ interface Fetch {
 const BATCH_ROWS_MIN = 512;
 const BATCH_BYTES_MIN = 256 * 1024;
 
+const FETCH_AHEAD_ENTRIES = 64;
+
+/** All of a value that conditions and increments look at. */
+function withoutBytes(stored: StoredValue | null): StoredValue | null {
+  return stored === null || stored.kind === 'counter' ? stored : { ...stored, value: NO_BYTES };
+}
+
 /** Decides and applies the entries of one copy of a partition. */
 export class Machine {
   readonly partition: number;
@@ -101,6 +108,8 @@ export class Machine {
   readonly #overlay = new Map<string, Written>();
   /** Values fetched for undecided writes; without their bytes, unless these were wanted. Null: absent. */
   readonly #bases = new Map<string, StoredValue | null>();
+  /** Undecided entries that need a value, by its key. A hint: a wrong count costs a fetch, never a wrong value. */
+  readonly #needed = new Map<string, number>();
   readonly #fetching = new Map<string, Fetch>();
   readonly #values: Values = {
     current: (key) => this.#current(key),
@@ -155,13 +164,17 @@ export class Machine {
 
   /** Starts fetching what a freshly appended entry will need, so that its decision need not wait. */
   prefetch(command: Command): void {
-    const needs = needsOf(command);
-    if (needs.length > 0) this.#areKnown(needs);
+    for (const { key, whole } of needsOf(command)) {
+      const name = toLatin1(key);
+      this.#needed.set(name, (this.#needed.get(name) ?? 0) + 1);
+      this.#isKnown(name, key, whole);
+    }
   }
 
   /** Forgets what was fetched for entries that were truncated; what is still needed is fetched again. */
   forgetFetched(): void {
     this.#bases.clear();
+    this.#needed.clear();
   }
 
   /** Decides entries up to `limit` (committed and durable); stops early when a value has to be fetched first. */
@@ -174,12 +187,12 @@ export class Machine {
       const needs = needsOf(entry.command);
       if (needs.length > 0 && !this.#areKnown(needs)) {
         this.#waiting = true;
-        return;
+        return this.#fetchAhead(log, Math.min(limit, entry.index + FETCH_AHEAD_ENTRIES));
       }
       if (entry.epoch !== this.mark.epoch) this.#startEpoch(entry);
       this.mark = { index: entry.index, epoch: entry.epoch, logTime: entry.timestamp };
       const result = this.#decideAndKeep(entry);
-      for (const { key } of needs) this.#bases.delete(toLatin1(key));
+      for (const { key } of needs) this.#release(toLatin1(key));
       this.#hooks.decided(entry, result);
       // Its bytes may stay for followers; what was decoded from them weighs more than a small entry itself.
       item.entry = null;
@@ -188,15 +201,30 @@ export class Machine {
 
   // ---------------------------------------------------------------- values that decisions depend on
 
+  /** The log waits for a value anyway: asks for what the next entries lack, too. Recovered ones were never prefetched. */
+  #fetchAhead(log: ReplicaLog, limit: number): void {
+    for (let index = this.mark.index + 2; index <= limit; index++)
+      this.#areKnown(needsOf(entryOf(log.at(index)!).command).filter(({ whole }) => !whole));
+  }
+
+  /** An entry that needed a value is decided. */
+  #release(name: string): void {
+    const left = (this.#needed.get(name) ?? 1) - 1;
+    if (left > 0) this.#needed.set(name, left);
+    else {
+      this.#needed.delete(name);
+      this.#bases.delete(name);
+    }
+  }
+
   /** Whether all that is needed is at hand; what is not is being fetched then. */
   #areKnown(needs: readonly Need[]): boolean {
     let known = true;
-    for (const { key, whole } of needs) if (!this.#isKnown(key, whole)) known = false;
+    for (const { key, whole } of needs) if (!this.#isKnown(toLatin1(key), key, whole)) known = false;
     return known;
   }
 
-  #isKnown(key: Uint8Array, whole: boolean): boolean {
-    const name = toLatin1(key);
+  #isKnown(name: string, key: Uint8Array, whole: boolean): boolean {
     if (this.#overlay.has(name)) return true;
     const base = this.#bases.get(name);
     if (base !== undefined && (!whole || base === null || base.value !== NO_BYTES)) return true;
@@ -219,8 +247,7 @@ export class Machine {
       if (!fetch.stale) {
         const value = this.#verified(decodeValue, key, bytes);
         if (value === 'damaged') return;
-        const keepsBytes = value === null || value.kind === 'counter' || fetch.whole;
-        this.#bases.set(name, keepsBytes ? value : { ...value, value: NO_BYTES });
+        this.#bases.set(name, fetch.whole ? value : withoutBytes(value));
       }
       if (this.#waiting) this.#hooks.resume();
     };
@@ -440,7 +467,8 @@ export class Machine {
       const written = this.#overlay.get(name);
       if (written === undefined || written.index > index) continue;
       this.#overlay.delete(name);
-      this.#bases.delete(name);
+      if (this.#needed.has(name)) this.#bases.set(name, withoutBytes(written.stored));
+      else this.#bases.delete(name);
     }
     for (const name of results) {
       const result = this.#results.get(name);

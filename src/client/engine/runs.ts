@@ -1,0 +1,212 @@
+/**
+ * Runs: plain calls for one partition that go as one request. A run of puts and deletes is one batch under one sequence, so it is one log
+ * entry, and is retried and deduplicated like any write. A run of gets shares a round of confirmations.
+ * No call fails because of another: a run that is refused falls apart, and its calls go alone.
+ * INVARIANT: a run of writes falls apart only when no attempt of it can take effect any more. Where that is unknown, an *inquiry* settles
+ * it: a check under the run's sequence, which every protocol version knows. Deduplication decides only the first of the two.
+ * INVARIANT: no key comes twice in a run, and writes of a partition leave in the order of their calls.
+ */
+import { hashOfKey } from '../../common/bytes.ts';
+import type { Clock } from '../../common/clock.ts';
+import type { ErrorCode, RingkeepError } from '../../common/errors.ts';
+import { RUN_BYTES_TARGET, RUN_OPERATIONS_MAX } from '../../common/limits.ts';
+import type { BatchItem, Condition, Reply, Request } from '../../wire/protocol/index.ts';
+import { createSpec, unexpected } from '../calls/index.ts';
+import { Operation } from './operation.ts';
+import { retryClass } from './retry-policy.ts';
+
+/** The deadlines of a run's calls lie within this, ms; it has the last of them. */
+const DEADLINE_SPREAD_MS = 10;
+/** Longer values gain nothing by company. */
+const VALUE_BYTES_SMALL = 4 * 1024;
+/** The length of the next value is guessed from the last sixteen or so. */
+const GUESS_WEIGHT = 1 / 16;
+/** With fewer calls than this under way on a lane, nothing waits for their answers; with more, at most so long, ms. */
+const GATE_LOAD_MIN = 8;
+const GATE_MS_MAX = 3;
+/** A partition whose leader knows no runs is sent none for so long, ms. */
+const UNKNOWN_MS = 5_000;
+
+/** What gathering knows of a lane. */
+interface Way {
+  readonly load: number;
+}
+
+/** Calls that will be one request. */
+class Group {
+  readonly calls: Operation[] = [];
+  /** Hashes: two keys with the same one only go apart. */
+  readonly #keys = new Set<number>();
+  #bytes = 0;
+
+  /** Takes a plain call of its partition, keyspace and kind, unless that has to go apart. */
+  take(call: Operation): boolean {
+    const { spec, deadline } = this.calls[0] ?? call;
+    const { ack, session, signal, slidingMs, key } = call.spec;
+    if (ack !== spec.ack || session !== spec.session || signal !== spec.signal) return false;
+    if (slidingMs !== spec.slidingMs || Math.abs(call.deadline - deadline) > DEADLINE_SPREAD_MS / 2)
+      return false;
+    if (this.calls.length === RUN_OPERATIONS_MAX || this.#bytes >= RUN_BYTES_TARGET) return false;
+    if (this.#keys.add(hashOfKey(key) >> 1).size === this.calls.length) return false;
+    this.calls.push(call);
+    this.#bytes += call.bytes;
+    return true;
+  }
+}
+
+/** What waits for one lane. */
+interface Round {
+  calls: number;
+  /** In the order in which they will leave. */
+  readonly requests: Operation[][];
+  /** Those that take more, by keyspace, and by twice the partition, plus 1 for writes. */
+  readonly open: Map<string, Map<number, Group>>;
+  stopTimer: (() => void) | null;
+}
+
+/**
+ * Gathers calls until the end of the turn, and beyond it while their lane has more under way than waits: else what each answer sets free
+ * would be spread over all partitions at once, and runs would get ever shorter. Each lane has its own gate, so a dead node holds up no other.
+ */
+export class Gatherer {
+  /** Nothing waits. */
+  isEmpty = true;
+  readonly #clock: Clock;
+  readonly #send: (operation: Operation) => void;
+  readonly #rounds = new Map<Way, Round>();
+  readonly #unknownUntil = new Map<number, number>();
+  #valueBytes = 0;
+  #willLook = false;
+
+  /** `send` is given each run, and each call that goes alone. */
+  constructor(clock: Clock, send: (operation: Operation) => void) {
+    this.#clock = clock;
+    this.#send = send;
+  }
+
+  /** Takes a write or a get that was never sent, for the lane to its leader. */
+  add(call: Operation, lane: Way, now: number): void {
+    let round = this.#rounds.get(lane);
+    if (round === undefined) {
+      round = { calls: 0, requests: [], open: new Map(), stopTimer: null };
+      this.#rounds.set(lane, round);
+      this.isEmpty = false;
+    }
+    call.state = 'gathered';
+    round.calls += 1;
+    this.lookSoon();
+    const { keyspace } = call.spec;
+    if (!round.open.has(keyspace)) round.open.set(keyspace, new Map());
+    const open = round.open.get(keyspace)!;
+    const slot = call.partition * 2 + Number(call.isWrite);
+    if (!this.#isPlain(call, now)) {
+      if (call.isWrite) open.delete(slot);
+      round.requests.push([call]);
+    } else if (!open.get(slot)?.take(call)) {
+      const group = new Group();
+      group.take(call);
+      open.set(slot, group);
+      round.requests.push(group.calls);
+    }
+  }
+
+  #isPlain({ spec, bytes, trace, partition }: Operation, now: number): boolean {
+    if (trace !== null || now < (this.#unknownUntil.get(partition) ?? now)) return false;
+    if (spec.kind === 'get') return this.#valueBytes <= VALUE_BYTES_SMALL;
+    if (spec.condition !== null || spec.idempotencyKey.length > 0) return false;
+    return (spec.kind === 'put' || spec.kind === 'delete') && bytes <= VALUE_BYTES_SMALL;
+  }
+
+  /** A get was answered with so many bytes. */
+  sawValue(bytes: number): void {
+    this.#valueBytes += (bytes - this.#valueBytes) * GUESS_WEIGHT;
+  }
+
+  /** The leader of a partition speaks an earlier protocol. */
+  avoid(partition: number, now: number): void {
+    this.#unknownUntil.set(partition, now + UNKNOWN_MS);
+  }
+
+  /** A gate may have opened: sees to it at the end of the turn. */
+  lookSoon(): void {
+    if (this.#willLook) return;
+    this.#willLook = true;
+    this.#clock.soon(() => {
+      this.#willLook = false;
+      for (const [lane, round] of this.#rounds) {
+        if (lane.load < GATE_LOAD_MIN || round.calls >= lane.load) this.#release(lane, round);
+        else round.stopTimer ??= this.#clock.after(GATE_MS_MAX, () => this.#release(lane, round));
+      }
+    });
+  }
+
+  #release(lane: Way, round: Round): void {
+    round.stopTimer?.();
+    this.#rounds.delete(lane);
+    this.isEmpty = this.#rounds.size === 0;
+    for (const gathered of round.requests) {
+      const calls = gathered.filter(({ state }) => state === 'gathered');
+      if (calls.length > 0) this.#send(calls.length === 1 ? calls[0]! : createRun(calls));
+    }
+  }
+}
+
+function createRun(calls: readonly Operation[]): Operation {
+  const { spec: like, isWrite, partition } = calls[0]!;
+  const spec = createSpec(isWrite ? 'batch' : 'gets', unexpected, like.keyspace, like.key, like.deadline);
+  spec.ack = like.ack;
+  spec.session = like.session;
+  spec.signal = like.signal;
+  spec.slidingMs = like.slidingMs;
+  const run = new Operation(spec);
+  run.partition = partition;
+  run.members = calls;
+  for (const call of calls) {
+    call.state = 'carried';
+    call.run = run;
+    run.deadline = Math.max(run.deadline, call.deadline);
+  }
+  return run;
+}
+
+const ANY_CONDITION: Condition = { kind: 'CONDITION_EXISTS', version: 0 };
+
+function itemOf({ spec: { key, put } }: Operation): BatchItem {
+  return put === null ? { key, operation: 'delete', delete: {} } : { key, operation: 'put', put };
+}
+
+/** Puts what a run asks for into the request of its attempt. */
+export function completeRun(request: Request, { members, isWrite, isInquiry }: Operation): Request {
+  if (!isWrite) request.gets = { keys: members!.map(({ spec }) => spec.key) };
+  else if (!isInquiry) request.batch = { items: members!.map(itemOf), run: true };
+  else {
+    request.batch = {
+      items: [{ key: request.key, operation: 'check', check: {}, condition: ANY_CONDITION }],
+    };
+    if (request.ack === 'ACK_LEADER') request.ack = 'ACK_QUORUM';
+  }
+  return request;
+}
+
+/** Returns what the answer to a run says to its call at a place; null: nothing, that call has to go alone. */
+export function replyFor(reply: Reply, at: number): Reply | null {
+  // Only the check of an inquiry has an item: it has taken the sequence, so the run never takes effect.
+  if (!reply.values) return reply.receipt?.items.length ? null : reply;
+  const value = reply.values.values[at];
+  return value === undefined ? null : { id: reply.id, end: true, result: 'value', value };
+}
+
+/** Refusals that no single call of a run can be the reason of. */
+const OF_ALL: ReadonlySet<ErrorCode> = new Set([
+  'NOT_LEADER',
+  'NO_QUORUM',
+  'SESSION_TIME',
+  'SESSION_EXPIRED',
+]);
+
+/** Decides on a run after a failed attempt: it falls `apart`, goes on as an `inquiry`, or is judged `whole` like any operation. */
+export function fateOf(run: Operation, { code, outcome }: RingkeepError): 'apart' | 'inquiry' | 'whole' {
+  if (run.isInquiry || OF_ALL.has(code) || (run.isWrite && outcome !== 'not_applied')) return 'whole';
+  if (!run.maybeApplied) return 'apart';
+  return retryClass(code) === 'never' ? 'inquiry' : 'whole';
+}
