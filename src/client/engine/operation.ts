@@ -40,6 +40,8 @@ export class Operation implements SequencedWrite, Answered {
   /** Name of the backlog's queue where it waits for its turn, or did until `turnAt`; null: it began at once. */
   queue: string | null = null;
   turnAt = 0;
+  /** Of a call: it counts among those under way. */
+  hasBegun = false;
 
   /** Of writes: may wait for every voter; set once a sequence is first asked for. */
   waitsForAll = false;

@@ -25,10 +25,10 @@ import { Hedging, isOverdue, isSlow } from './hedging.ts';
 import { HotKeys } from './hot-keys.ts';
 import type { Lane } from './lane.ts';
 import { attemptTimeMs, Operation } from './operation.ts';
-import { ReadyWaiters } from './ready-waiters.ts';
 import { RetryBudget, type RetryOptions, retryClass } from './retry-policy.ts';
 import { RoutedRoutes } from './routed.ts';
 import type { Routes, RoutesHost } from './routes.ts';
+import { ReadyWaiters } from './routes.ts';
 import { fateOf, Gatherer, replyFor } from './runs.ts';
 import { TRACE_CHANNELS, traced } from './tracing.ts';
 
@@ -93,13 +93,13 @@ export class OperationRunner {
   readonly #aborts = new AbortListeners((operation) => this.#cancel(operation));
   /** Operations that wait to begin, in a burst. */
   readonly #backlog: Backlog;
-  /** Those that have begun and not ended. */
-  readonly #inFlight = new Set<Operation>();
-  #inFlightBytes = 0;
+  /** Calls that have begun and not ended. */
+  #begun = 0;
+  #begunBytes = 0;
   readonly #gatherer: Gatherer;
-  /** What carries some of them. */
-  readonly #runs = new Set<Operation>();
-  /** Those of both that wait for a route or a retry. */
+  /** Runs, and the calls that go alone. */
+  readonly #inFlight = new Set<Operation>();
+  /** Those of them that wait for a route or a retry. */
   readonly #parked = new Set<Operation>();
   #sweeping: (() => void) | null = null;
   #closing = false;
@@ -118,8 +118,10 @@ export class OperationRunner {
       expire: (operation) => this.#expire(operation),
     });
     this.#gatherer = new Gatherer(clock, (operation) => {
-      if (operation.members !== null) this.#runs.add(operation);
-      this.#dispatch(operation, clock.now());
+      this.#inFlight.add(operation);
+      // By who was told of an earlier one of the same round.
+      if (this.#destroyed) this.#failWith(operation, 'CLOSED', 'the client was closed');
+      else this.#dispatch(operation, clock.now());
     });
     this.#dialer = new Dialer(options, this.cluster, {
       sending: (operation) => this.#sending(operation),
@@ -143,13 +145,13 @@ export class OperationRunner {
         : new DirectRoutes(host, endpoints, this.#hotKeys);
   }
 
-  /** Operations that have not ended. */
+  /** Operations that have not ended; a run stands for its calls. */
   get open(): Operation[] {
-    return [...this.#inFlight, ...this.#backlog.waiting()];
+    return [...this.#inFlight, ...this.#gatherer.waiting(), ...this.#backlog.waiting()];
   }
 
   get #isIdle(): boolean {
-    return this.#inFlight.size === 0 && this.#backlog.size === 0;
+    return this.#begun === 0 && this.#backlog.size === 0;
   }
 
   // ------------------------------------------------------------ from the caller
@@ -184,23 +186,22 @@ export class OperationRunner {
 
   #hasToWait({ spec }: Operation): boolean {
     const isBusy =
-      this.#backlog.size > 0 ||
-      this.#inFlight.size >= CLIENT_AT_ONCE ||
-      this.#inFlightBytes >= CLIENT_AT_ONCE_BYTES;
+      this.#backlog.size > 0 || this.#begun >= CLIENT_AT_ONCE || this.#begunBytes >= CLIENT_AT_ONCE_BYTES;
     // Questions of watches are open for long, and take turns of their own.
     return isBusy && Boolean(this.#options.waitingBytesMax) && spec.kind !== 'watch';
   }
 
   #begin(operation: Operation, now: number): void {
-    this.#inFlight.add(operation);
-    this.#inFlightBytes += operation.bytes;
+    operation.hasBegun = true;
+    this.#begun += 1;
+    this.#begunBytes += operation.bytes;
     if (this.#budget.isDrawn) this.#budget.earn();
     if (operation.isReplicaRead) this.#hedging.earn();
-    const isBusy =
-      this.#inFlight.size >= (this.#options.gatherFrom ?? GATHER_FROM) || !this.#gatherer.isEmpty;
+    const isBusy = this.#begun >= (this.#options.gatherFrom ?? GATHER_FROM) || !this.#gatherer.isEmpty;
     const lane = isBusy ? this.#laneToGather(operation, now) : null;
-    if (lane?.takesRuns) this.#gatherer.add(operation, lane, now);
-    else this.#dispatch(operation, now);
+    if (lane?.takesRuns) return this.#gatherer.add(operation, lane, now);
+    this.#inFlight.add(operation);
+    this.#dispatch(operation, now);
   }
 
   /** The way of a call for a key that only its leader answers; null for others, and while there is none. */
@@ -226,8 +227,8 @@ export class OperationRunner {
         `${this.#backlog.size} operations wait in this client, and waitingBytesMax is ${waitingBytesMax}: await some first, or raise it`,
       );
     }
-    const { size } = this.#inFlight;
-    const bytes = this.#inFlightBytes;
+    const size = this.#begun;
+    const bytes = this.#begunBytes;
     if (size === 0 || (size < operationsMax && bytes + operation.bytes <= operationBytesMax)) return null;
     return overloaded(`${size} operations with ${bytes} bytes are open in this client`);
   }
@@ -262,7 +263,7 @@ export class OperationRunner {
     if (this.#destroyed) return;
     this.#closing = true;
     this.#destroyed = true;
-    for (const operation of [...this.#runs, ...this.open.filter(({ run }) => run === null)]) {
+    for (const operation of this.open) {
       operation.withdraw();
       this.#failWith(operation, 'CLOSED', 'the client was closed', operation.lastError);
     }
@@ -285,7 +286,7 @@ export class OperationRunner {
   }
 
   #moved(leaders: ReadonlyMap<number, string>): void {
-    for (const operation of [...this.#inFlight, ...this.#runs]) {
+    for (const operation of [...this.#inFlight]) {
       const leader = leaders.get(operation.askedPartition);
       const isThere = operation.state === 'sent' || operation.state === 'queued';
       const isLeft =
@@ -421,6 +422,7 @@ export class OperationRunner {
   #goAlone(call: Operation, trouble: RingkeepError | null): void {
     call.attempt = trouble === null ? 0 : call.run!.attempt;
     call.run = null;
+    this.#inFlight.add(call);
     if (this.#destroyed) this.#failWith(call, 'CLOSED', 'the client was closed');
     else if (call.spec.signal?.aborted) this.#cancel(call);
     else if (trouble === null) this.#dispatch(call, this.#clock.now());
@@ -548,7 +550,11 @@ export class OperationRunner {
     operation.dropHedge();
     operation.state = 'ended';
     operation.lane = null;
-    if (this.#inFlight.delete(operation)) this.#inFlightBytes -= operation.bytes;
+    this.#inFlight.delete(operation);
+    if (operation.hasBegun) {
+      this.#begun -= 1;
+      this.#begunBytes -= operation.bytes;
+    }
     if (operation.queue !== null) this.#backlog.remove(operation, operation.queue);
     if (operation.spec.signal !== null) this.#aborts.remove(operation.spec.signal, operation);
     this.#parked.delete(operation);
@@ -558,9 +564,11 @@ export class OperationRunner {
 
   /** Returns its calls, which have to be ended or sent now. */
   #endRun(run: Operation): readonly Operation[] {
-    this.#runs.delete(run);
+    const calls = run.members!;
+    // Former tables of sets and maps keep an ended run alive for long; its calls should die young.
+    run.members = [];
     this.#end(run);
-    return run.members!;
+    return calls;
   }
 
   #releaseSequence(operation: Operation): void {
@@ -586,10 +594,9 @@ export class OperationRunner {
 
   #sweep(): void {
     const now = this.#clock.now();
-    const begun = [...this.#runs, ...this.#inFlight];
-    this.#backlog.sweep(now, begun);
-    for (const operation of begun) {
-      if (operation.state === 'carried' || operation.state === 'ended') continue;
+    const gathered = this.#gatherer.waiting();
+    this.#backlog.sweep(now, [...this.#inFlight, ...gathered]);
+    for (const operation of this.#inFlight) {
       if (now >= operation.deadline) this.#expire(operation);
       else if (operation.state === 'sent' && now >= operation.attemptDeadline)
         this.#abandonAttempt(operation, 'DEADLINE_EXCEEDED', 'no answer to this attempt');

@@ -117,6 +117,10 @@ export class Gatherer {
     return (spec.kind === 'put' || spec.kind === 'delete') && bytes <= VALUE_BYTES_SMALL;
   }
 
+  waiting(): Operation[] {
+    return [...this.#rounds.values()].flatMap(({ requests }) => requests.flat().filter(isGathered));
+  }
+
   /** A get was answered with so many bytes. */
   sawValue(bytes: number): void {
     this.#valueBytes += (bytes - this.#valueBytes) * GUESS_WEIGHT;
@@ -142,13 +146,19 @@ export class Gatherer {
 
   #release(lane: Way, round: Round): void {
     round.stopTimer?.();
+    round.open.clear();
     this.#rounds.delete(lane);
     this.isEmpty = this.#rounds.size === 0;
-    for (const gathered of round.requests) {
-      const calls = gathered.filter(({ state }) => state === 'gathered');
+    for (const gathered of round.requests.splice(0)) {
+      const calls = gathered.filter(isGathered);
       if (calls.length > 0) this.#send(calls.length === 1 ? calls[0]! : createRun(calls));
     }
   }
+}
+
+/** False once its caller has given it up. */
+function isGathered({ state }: Operation): boolean {
+  return state === 'gathered';
 }
 
 function createRun(calls: readonly Operation[]): Operation {

@@ -6,7 +6,8 @@ const handle = (connection: number, id: number, bytes = 10): RequestHandle => ({
   connection,
   id,
   bytes,
-  calls: 1, deadline: 0,
+  calls: 1,
+  deadline: 0,
 });
 
 describe('open requests', () => {

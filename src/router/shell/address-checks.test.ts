@@ -45,7 +45,7 @@ beforeEach(() => {
     clock: {
       now: () => 0,
       soon: queueMicrotask,
-    random: () => 0,
+      random: () => 0,
       after: (delayMs, run) => {
         const timer = { delayMs, run };
         timers.push(timer);
