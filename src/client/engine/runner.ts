@@ -27,8 +27,7 @@ import type { Lane } from './lane.ts';
 import { attemptTimeMs, Operation } from './operation.ts';
 import { RetryBudget, type RetryOptions, retryClass } from './retry-policy.ts';
 import { RoutedRoutes } from './routed.ts';
-import type { Routes, RoutesHost } from './routes.ts';
-import { ReadyWaiters } from './routes.ts';
+import { ReadyWaiters, type Routes, type RoutesHost } from './routes.ts';
 import { fateOf, Gatherer, replyFor } from './runs.ts';
 import { TRACE_CHANNELS, traced } from './tracing.ts';
 
@@ -344,12 +343,15 @@ export class OperationRunner {
   #runAnswered(run: Operation, reply: Reply): void {
     const now = this.#clock.now();
     this.#note(run, run, reply, now);
-    this.#endRun(run).forEach((call, at) => {
-      const own = replyFor(reply, at);
-      if (own === null) return this.#goAlone(call, null);
-      if (own !== reply) this.#note(call, call, own, now);
-      this.#resolve(call, own);
-    });
+    let at = 0;
+    for (const call of this.#endRun(run)) {
+      const own = replyFor(reply, at++);
+      if (own === null) this.#goAlone(call, null);
+      else {
+        if (own !== reply) this.#note(call, call, own, now);
+        this.#resolve(call, own);
+      }
+    }
   }
 
   #resolve(operation: Operation, reply: Reply): void {
