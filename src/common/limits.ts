@@ -12,8 +12,10 @@ export const SCRUB_PROTOCOL = 2;
 export const SALT_PROTOCOL = 3;
 /** The first version with ranges, read views and watches. */
 export const RANGE_PROTOCOL = 4;
-/** The first version with runs of puts and gets. */
+/** The first version with runs of puts and gets, with frames beside gRPC, and with replicas that rest. */
 export const RUN_PROTOCOL = 5;
+export const FRAMES_PROTOCOL = 5;
+export const REST_PROTOCOL = 5;
 /** Copies that a hot key can have. */
 export const SALT_COPIES_MAX = 8;
 /** A node salts a key by itself that is read so often: below that one processor does more for it alone than several do together. */
@@ -182,8 +184,12 @@ export const SESSION_BYTES_MAX = 64 * 1024 * 1024;
 export const HEARTBEAT_MS = 100;
 /** Node timer granularity. */
 export const TICK_MS = 20;
+/** Between the wake-ups of a process at rest: its ticks, and its heartbeats, well within SUSPECT_FLOOR_MS. */
+export const PULSE_MS = 250;
 /** A leader sends an empty append to a silent follower after this. */
 export const APPEND_IDLE_MS = 150;
+/** Between the beats of a node, at which all its leaders do that for followers who lack nothing: half of LEADER_ACK_LEASE_MS. */
+export const BEAT_MS = 500;
 /** A leader without quorum contact for this long stops acknowledging `leader` writes. */
 export const LEADER_ACK_LEASE_MS = 1_000;
 /** ... and for this long refuses new writes and reads with NO_QUORUM before appending them. */
@@ -253,7 +259,7 @@ export const DRAIN_MS = 5_000;
 /** Wire: a stream must be welcomed this long after it was opened (client), its hello must have come (server). */
 export const CONNECT_TIMEOUT_MS = 3_000;
 export const HELLO_TIMEOUT_MS = 5_000;
-/** HTTP/2 pings. The timeout is two intervals: one late pong is an event-loop stall, two are a dead process. */
+/** HTTP/2 pings, and signs of life between frames. The timeout is two intervals: one late pong is an event-loop stall, two are a dead process. */
 export const KEEPALIVE_MS = 500;
 export const KEEPALIVE_TIMEOUT_MS = 1_000;
 /** The same from servers to clients, slower: only so that a vanished client does not hold its streams for ever. */

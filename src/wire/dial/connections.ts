@@ -1,13 +1,17 @@
 /**
- * The connections that a process opens, over gRPC: the `Connector` of contract.ts. Each has one channel of its own,
+ * The connections that a process opens: the `Connector` of contract.ts. Each has one call of its own (calls.ts),
  * says hello, waits for the welcome within a time, and ends exactly once. Reconnecting is the caller's.
  * INVARIANT: nothing but hello (and a node's opening) leaves before the welcome, so an end before it means that no
  * request was sent.
- * INVARIANT: every way to end closes the channel.
+ * INVARIANT: every way to end cancels the call.
  */
-import { type Client, type ClientReadableStream, status as Status, type StatusObject } from '@grpc/grpc-js';
 import { assert, RingkeepError } from '../../common/errors.ts';
-import { CONNECT_TIMEOUT_MS, PUSH_SEND_BYTES_MAX, STREAM_SEND_BYTES_MAX } from '../../common/limits.ts';
+import {
+  CONNECT_TIMEOUT_MS,
+  FRAMES_PROTOCOL,
+  PUSH_SEND_BYTES_MAX,
+  STREAM_SEND_BYTES_MAX,
+} from '../../common/limits.ts';
 import { type Method, methods } from '../codecs/index.ts';
 import {
   ADMIN_CALLS,
@@ -33,26 +37,27 @@ import {
   sizeOfRequest,
   type Welcome,
 } from '../protocol/index.ts';
-import { callOnce, fromStatus, openChannel } from './channel.ts';
+import { type Call, FramedCall, grpcCall, type Received, type Sent } from './calls.ts';
+import { callOnce } from './channel.ts';
+import type { StreamName } from './frames.ts';
 import { Outbox, type OutboxOptions } from './outbox.ts';
 
 type Handlers = EndHandler & { onWelcome?(welcome: Welcome): void };
 /** What any message of a server may have. */
-type Received = { readonly failure: Failure | null; readonly welcome?: Welcome | null };
+type Said = { readonly failure: Failure | null; readonly welcome?: Welcome | null };
 
 /** What a connection sends, if it does: the message with the hello, and after the welcome its items. */
-interface Upload<Item, Sent> extends Pick<OutboxOptions<Item>, 'sizeOf' | 'bytesMax' | 'messageItems'> {
-  readonly first: Sent;
-  compose(items: Item[]): Sent;
+interface Upload<Item, Message> extends Pick<OutboxOptions<Item>, 'sizeOf' | 'bytesMax' | 'messageItems'> {
+  readonly first: Message;
+  compose(items: Item[]): Message;
 }
 
-/** One stream on a channel of its own: the handshake, what waits to be sent, and the one end. */
+/** One stream: the handshake, what waits to be sent, and the one end. */
 class Connection<Item = never> {
   readonly #address: string;
   readonly #hello: Hello;
   readonly #handlers: Handlers;
   readonly #timer: NodeJS.Timeout;
-  #channel: Client | undefined;
   #call: { cancel(): void } | undefined;
   #outbox: Outbox<Item> | undefined;
   #welcomed = false;
@@ -81,30 +86,25 @@ class Connection<Item = never> {
   }
 
   /** Sends the hello, and from then on only receives. */
-  download<Message extends Received>(
-    method: Method<Hello, Message>,
-    onMessage: (message: Message) => void,
+  download<Name extends 'watch' | 'subscribe'>(
+    name: Name,
+    onMessage: (message: Received<Name>) => void,
   ): this {
-    const { path, requestSerialize, responseDeserialize } = method;
-    return this.#dial((channel) => {
-      const call = channel.makeServerStreamRequest(path, requestSerialize, responseDeserialize, this.#hello);
-      this.#listen(call, onMessage);
-    });
+    this.#dial(name, this.#hello, onMessage);
+    return this;
   }
 
   /** Opens a stream both ways. */
-  exchange<Sent, Message extends Received>(
-    { path, requestSerialize, responseDeserialize }: Method<Sent, Message>,
-    { first, compose, ...bounds }: Upload<Item, NoInfer<Sent>>,
-    onMessage: (message: Message) => void,
+  exchange<Name extends 'session' | 'attach'>(
+    name: Name,
+    { first, compose, ...bounds }: Upload<Item, Sent<Name>>,
+    onMessage: (message: Received<Name>) => void,
   ): this {
-    return this.#dial((channel) => {
-      const call = channel.makeBidiStreamRequest(path, requestSerialize, responseDeserialize);
-      const write = (items: Item[], taken: () => void) => call.write(compose(items), taken);
-      this.#outbox = new Outbox({ ...bounds, held: true, write });
-      this.#listen(call, onMessage);
-      call.write(first, () => {});
-    });
+    const call = this.#dial(name, first, onMessage);
+    if (call === null) return this;
+    const write = (items: Item[], taken: () => void) => call.write(compose(items), taken);
+    this.#outbox = new Outbox({ ...bounds, held: true, write });
+    return this;
   }
 
   send(item: Item): boolean {
@@ -127,36 +127,38 @@ class Connection<Item = never> {
     this.#end(new RingkeepError('CLOSED', 'closed by the caller', 'unknown'));
   }
 
-  /** Runs `open`, or ends with its error (a malformed address). */
-  #dial(open: (channel: Client) => void): this {
+  /** Returns the call; null where it has ended already, for a malformed address. */
+  #dial<Name extends StreamName>(
+    name: Name,
+    first: Sent<Name>,
+    onMessage: (message: Received<Name>) => void,
+  ): Call<Name> | null {
+    const opened = {
+      name,
+      address: this.#address,
+      first,
+      onMessage: (message: Received<Name>) => {
+        this.#hear(message);
+        if (!this.#ended) onMessage(message);
+      },
+      onEnd: (error: RingkeepError) => this.#end(error),
+    };
     try {
-      this.#channel = openChannel(this.#address);
-      open(this.#channel);
+      const call = this.#hello.protocolMax >= FRAMES_PROTOCOL ? new FramedCall(opened) : grpcCall(opened);
+      this.#call = call;
+      return call;
     } catch (error) {
       assert(error instanceof RingkeepError, `opening a connection threw ${String(error)}`);
       this.#end(error);
+      return null;
     }
-    return this;
   }
 
-  #listen<Message extends Received>(
-    call: ClientReadableStream<Message>,
-    onMessage: (message: Message) => void,
-  ): void {
-    this.#call = call;
-    call.on('data', (message: Message) => {
-      if (this.#ended) return;
-      // A Failure is the last word.
-      if (message.failure !== null) this.#end(fromFailure(message.failure));
-      else if (message.welcome && !this.#welcomed) this.#takeWelcome(message.welcome);
-      if (!this.#ended) onMessage(message);
-    });
-    // Told again as 'status'; without a listener it would be thrown.
-    call.on('error', () => {});
-    call.on('status', (status: StatusObject) => {
-      if (status.code !== Status.OK) this.#end(fromStatus(status));
-      else this.#end(new RingkeepError('UNAVAILABLE', 'the other side ended the stream', 'unknown'));
-    });
+  #hear({ failure, welcome }: Said): void {
+    if (this.#ended) return;
+    // A Failure is the last word.
+    if (failure !== null) this.#end(fromFailure(failure));
+    else if (welcome && !this.#welcomed) this.#takeWelcome(welcome);
   }
 
   #takeWelcome(welcome: Welcome): void {
@@ -172,7 +174,6 @@ class Connection<Item = never> {
     this.#ended = true;
     clearTimeout(this.#timer);
     this.#call?.cancel();
-    this.#channel?.close();
     this.#outbox?.close();
     const told = this.#welcomed || error.outcome === 'not_applied' ? error : notApplied(error);
     setImmediate(() => this.#handlers.onEnd(told));
@@ -229,7 +230,7 @@ function adminCaller(): AdminCaller {
   return Object.fromEntries(calls);
 }
 
-/** The connections of contract.ts over gRPC. */
+/** The connections of contract.ts over the network. */
 export const grpcConnector: Connector = {
   ...adminCaller(),
 
@@ -241,7 +242,7 @@ export const grpcConnector: Connector = {
       sizeOf: sizeOfRequestItem,
       bytesMax: options?.sendBytesMax ?? STREAM_SEND_BYTES_MAX,
     };
-    connection.exchange(methods.session, upload, ({ replies, goaway }) => {
+    connection.exchange('session', upload, ({ replies, goaway }) => {
       if (replies.length > 0) handlers.onReplies(replies);
       if (goaway && !connection.ended) handlers.onGoaway();
     });
@@ -260,7 +261,7 @@ export const grpcConnector: Connector = {
       bytesMax: options?.sendBytesMax ?? PUSH_SEND_BYTES_MAX,
       messageItems: 1,
     };
-    return connection.exchange(methods.attach, upload, (message) => {
+    return connection.exchange('attach', upload, (message) => {
       const { topology, seals, prepares, addressCheck } = message;
       if (topology || addressCheck || seals.length + prepares.length > 0) handlers.onMessage(message);
     });
@@ -268,7 +269,7 @@ export const grpcConnector: Connector = {
 
   watchTopology(address, hello, handlers, options) {
     const connection = new Connection(address, hello, handlers, options);
-    return connection.download(methods.watch, ({ topology }) => {
+    return connection.download('watch', ({ topology }) => {
       if (topology === null) return;
       // The server has checked the hello; the first topology is the welcome.
       connection.markWelcomed();
@@ -277,7 +278,7 @@ export const grpcConnector: Connector = {
   },
 
   subscribePeer(address, hello, handlers, options) {
-    return new Connection(address, hello, handlers, options).download(methods.subscribe, ({ messages }) => {
+    return new Connection(address, hello, handlers, options).download('subscribe', ({ messages }) => {
       if (messages.length > 0) handlers.onMessages(messages);
     });
   },

@@ -37,9 +37,14 @@ const FREE_REPLY_PART = 1 / 2;
 
 /** What all streams and calls of a server hold together. */
 export class ServerLoad {
-  readonly shares = new FairShares();
+  readonly shares: FairShares;
   #replyBytes = 0;
   #waitingBytes = 0;
+
+  /** `onActive`: as of `FairShares`. */
+  constructor(onActive?: () => void) {
+    this.shares = new FairShares(onActive);
+  }
 
   /** Of replies that are not sent yet. */
   get replyBytes(): number {
@@ -322,6 +327,7 @@ interface Contention {
   generation: number;
   /** Active connections: they have something open, or had within the last two periods. */
   readonly active: Set<Share>;
+  readonly onActive: () => void;
   /** Units per weight: what a connection may have open and not be heavy, and what a heavy one may have in progress. */
   usual: number;
   heavyPart: number;
@@ -339,13 +345,17 @@ interface Contention {
  * its turn, and must not keep its connection from everything else.
  */
 export class FairShares {
-  readonly #all: Contention = {
-    generation: 0,
-    active: new Set(),
-    usual: HEAVY_UNITS,
-    heavyPart: HEAVY_UNITS,
-  };
+  readonly #all: Contention;
   readonly #byConnection = new Map<string, { readonly share: Share; streams: number }>();
+
+  /** `onActive` is told when a connection asks for something: from then on periods are needed, until `isIdle`. */
+  constructor(onActive = () => {}) {
+    this.#all = { generation: 0, active: new Set(), onActive, usual: HEAVY_UNITS, heavyPart: HEAVY_UNITS };
+  }
+
+  get isIdle(): boolean {
+    return this.#all.active.size === 0;
+  }
 
   /**
    * Returns the share of a connection for one more stream of it; `leave` when that ends. One that carries many clients has
@@ -459,6 +469,7 @@ export class Share {
   enter(units: number, now: number): void {
     this.#change(units, now);
     this.#all.active.add(this);
+    this.#all.onActive();
   }
 
   /** A request that has entered has been started. */

@@ -1,13 +1,13 @@
 /**
- * A listening gRPC server: binds one address, answers the services it is given with event-style handlers, health and
- * reflection, and stops in good order. Nothing of gRPC is in its interface.
+ * A listening server: binds one address, answers the services it is given with event-style handlers, by gRPC and by frames,
+ * with health and reflection, and stops in good order. Nothing of gRPC is in its interface.
  * INVARIANT: whatever bytes arrive, at worst their call ends with an error status; the process lives on.
  * INVARIANT: `stop` ends within its grace and a little, whatever clients do.
  */
-import { createServer as createProbe } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
 import {
   type ChannelOptions,
+  type ConnectionInjector,
   logVerbosity,
   Server,
   type ServerDuplexStream,
@@ -16,13 +16,30 @@ import {
 import { RingkeepError } from '../../common/errors.ts';
 import * as limits from '../../common/limits.ts';
 import { services } from '../codecs/index.ts';
-import { type Address, cannotListen, checkListen, formatAddress, serverCredentials } from '../dial/index.ts';
+import {
+  type Address,
+  checkListen,
+  formatAddress,
+  type StreamName,
+  serverCredentials,
+} from '../dial/index.ts';
 import type { ClientMessage, ServerIdentity, ServerMessage, Services, StreamEnd } from '../protocol/index.ts';
 import { ServerLoad } from './admission.ts';
 import { DEFAULT_LIMITS, overloaded, type StreamLimits } from './bounds.ts';
+import { FramedCall } from './framed-call.ts';
 import type { Host } from './host.ts';
+import { Port } from './port.ts';
 import { StandardServices } from './standard-services.ts';
-import { readGates, ServedRequests, serveAttach, serveSubscribe, serveWatch } from './streams.ts';
+import {
+  type Call,
+  type Gate,
+  gateOf,
+  readGates,
+  ServedRequests,
+  serveAttach,
+  serveSubscribe,
+  serveWatch,
+} from './streams.ts';
 import { UnaryMethods } from './unary.ts';
 
 export interface ServerOptions {
@@ -76,31 +93,55 @@ const STOP_POLL_MS = 10;
 /** Time for last words to leave, and then for connections to close. */
 const LAST_WORDS_MS = 250;
 
-class GrpcServer implements WireServer {
+class ListeningServer implements WireServer {
   readonly #host: Host;
   readonly #server: Server;
+  readonly #injector: ConnectionInjector;
+  readonly #port: Port;
+  /** How each stream that this server has is served, on either transport. */
+  readonly #streams: { [Name in StreamName]?: (call: Call<unknown>, gate: Gate) => void } = {};
   readonly #standard: StandardServices;
   readonly #clients = new Set<ServedRequests>();
   readonly #pushes = new Set<StreamEnd>();
   readonly #slots = { streams: 0, calls: 0 };
-  readonly #shareTimer: NodeJS.Timeout;
+  /** Runs while any connection asks for something. */
+  #shareTimer: NodeJS.Timeout | undefined;
   #address: Address = { host: '', port: 0 };
   #stopping: Promise<void> | undefined;
 
   constructor(options: ServerOptions) {
     this.#host = {
       limits: { ...DEFAULT_LIMITS, ...options.limits },
-      load: new ServerLoad(),
+      load: new ServerLoad(() => this.#startPeriods()),
       identity: options.identity,
       takeSlot: (of) => this.#takeSlot(of),
     };
-    this.#shareTimer = setInterval(() => {
-      this.#host.load.shares.tick(performance.now());
-      for (const stream of this.#clients) stream.resume();
-    }, limits.SHARE_PERIOD_MS);
     this.#server = new Server({ ...SERVER_OPTIONS, interceptors: [readGates] });
     this.#standard = new StandardServices(this.#server);
     this.#addServices(options.services);
+    this.#injector = this.#server.createConnectionInjector(serverCredentials());
+    this.#port = new Port({
+      helloTimeoutMs: this.#host.limits.helloTimeoutMs,
+      takesFrames: (name) =>
+        name in this.#streams &&
+        (options.identity().protocolMax ?? limits.PROTOCOL_MAX) >= limits.FRAMES_PROTOCOL,
+      onFrames: (name, socket) => {
+        const call = new FramedCall(name, socket);
+        this.#streams[name]!(call, call);
+      },
+      onOther: (socket) => this.#injector.injectConnection(socket),
+    });
+  }
+
+  #startPeriods(): void {
+    const { shares } = this.#host.load;
+    this.#shareTimer ??= setInterval(() => {
+      shares.tick(performance.now());
+      for (const stream of this.#clients) stream.resume();
+      if (!shares.isIdle) return;
+      clearInterval(this.#shareTimer);
+      this.#shareTimer = undefined;
+    }, limits.SHARE_PERIOD_MS);
   }
 
   get address(): string {
@@ -122,14 +163,9 @@ class GrpcServer implements WireServer {
 
   /** @throws RingkeepError ADDRESS_IN_USE, INVALID_ARGUMENT */
   async bind(listen: Address): Promise<void> {
-    const port = await new Promise<number>((resolve, reject) => {
-      this.#server.bindAsync(formatAddress(listen), serverCredentials(), (error, bound) => {
-        if (error === null) resolve(bound);
-        else reject(error);
-      });
-    }).catch(async (error: unknown) => {
+    const port = await this.#port.bind(listen).catch((error: unknown) => {
       this.kill();
-      throw await explainBind(listen, error);
+      throw error;
     });
     this.#address = { host: listen.host, port };
   }
@@ -142,7 +178,9 @@ class GrpcServer implements WireServer {
   kill(): void {
     this.#stopping ??= Promise.resolve();
     clearInterval(this.#shareTimer);
+    this.#port.close();
     this.#server.forceShutdown();
+    this.#port.breakAll();
   }
 
   async #stop(graceMs: number): Promise<void> {
@@ -159,20 +197,12 @@ class GrpcServer implements WireServer {
     }
     const last = new RingkeepError('SHUTTING_DOWN', 'the process is stopping', 'unknown');
     for (const stream of [...this.#clients, ...this.#pushes]) stream.fail(last);
-    const lastWords = performance.now() + LAST_WORDS_MS;
-    while (performance.now() < lastWords && this.#slots.streams > 0) await delay(STOP_POLL_MS);
-    await this.#shutDown();
-  }
-
-  async #shutDown(): Promise<void> {
-    clearInterval(this.#shareTimer);
-    this.#server.drain(this.address, LAST_WORDS_MS);
-    const closed = new Promise<void>((resolve) => {
-      this.#server.tryShutdown(() => resolve());
-    });
-    await within(closed, 2 * LAST_WORDS_MS);
-    this.#server.forceShutdown();
-    await within(closed, LAST_WORDS_MS);
+    await until(() => this.#slots.streams === 0, LAST_WORDS_MS);
+    this.#port.close();
+    this.#injector.destroy();
+    await until(() => this.#port.connections === 0, LAST_WORDS_MS);
+    this.kill();
+    await until(() => this.#port.connections === 0, LAST_WORDS_MS);
   }
 
   #takeSlot(of: 'streams' | 'calls'): () => void {
@@ -193,50 +223,48 @@ class GrpcServer implements WireServer {
     const host = this.#host;
     const unary = new UnaryMethods(host);
     const pushing =
-      <Call, Handler>(
-        serve: (call: Call, host: Host, handler: Handler, onEnd: () => void) => StreamEnd,
+      <Handler>(
+        serve: (call: Call<unknown>, host: Host, handler: Handler, onEnd: () => void) => StreamEnd,
         handler: Handler,
       ) =>
-      (call: Call): void => {
+      (call: Call<unknown>): void => {
         const stream = serve(call, host, handler, () => this.#pushes.delete(stream));
         this.#pushes.add(stream);
       };
     if (keyValue) {
+      const session = (call: Call<ServerMessage>, gate: Gate): void => {
+        const stream = new ServedRequests(call, gate, host, keyValue, () => this.#clients.delete(stream));
+        this.#clients.add(stream);
+      };
+      this.#streams.session = session;
       server.addService(services.keyValue, {
         ...unary.keyValue(keyValue),
-        Session: (call: ServerDuplexStream<ClientMessage, ServerMessage>) => {
-          const stream = new ServedRequests(call, host, keyValue, () => this.#clients.delete(stream));
-          this.#clients.add(stream);
-        },
+        Session: (call: ServerDuplexStream<ClientMessage, ServerMessage>) => session(call, gateOf(call)),
       });
     }
     if (admin) server.addService(services.admin, unary.admin(admin));
-    if (topology) server.addService(services.topology, { Watch: pushing(serveWatch, topology) });
-    if (control) server.addService(services.control, { Attach: pushing(serveAttach, control) });
-    if (replication)
-      server.addService(services.replication, { Subscribe: pushing(serveSubscribe, replication) });
+    if (topology) {
+      const Watch = pushing(serveWatch, topology);
+      this.#streams.watch = Watch;
+      server.addService(services.topology, { Watch });
+    }
+    if (control) {
+      const Attach = pushing(serveAttach, control);
+      this.#streams.attach = Attach;
+      server.addService(services.control, { Attach });
+    }
+    if (replication) {
+      const Subscribe = pushing(serveSubscribe, replication);
+      this.#streams.subscribe = Subscribe;
+      server.addService(services.replication, { Subscribe });
+    }
   }
 }
 
-/** Waits for `event`, but no longer than `ms`. */
-async function within(event: Promise<void>, ms: number): Promise<void> {
-  const over = new AbortController();
-  const late = delay(ms, undefined, { signal: over.signal }).catch(() => {});
-  await Promise.race([event, late]);
-  over.abort();
-}
-
-/** grpc-js tells a failed bind in words only, so the system is asked again for the reason's code. */
-async function explainBind(listen: Address, cause: unknown): Promise<RingkeepError> {
-  const code = await new Promise<string | undefined>((resolve) => {
-    const probe = createProbe();
-    probe.once('error', (error: NodeJS.ErrnoException) => resolve(error.code));
-    probe.listen({ host: listen.host, port: listen.port, exclusive: true }, () =>
-      probe.close(() => resolve(undefined)),
-    );
-  });
-  // Free again by now means that it was taken a moment ago.
-  return cannotListen(listen, code ?? 'EADDRINUSE', cause);
+/** Waits until something holds, but no longer than `ms`. */
+async function until(holds: () => boolean, ms: number): Promise<void> {
+  const deadline = performance.now() + ms;
+  while (!holds() && performance.now() < deadline) await delay(STOP_POLL_MS);
 }
 
 /**
@@ -247,7 +275,7 @@ export async function createServer(options: ServerOptions): Promise<WireServer> 
   const listen = checkListen(options.listen, options.insecure);
   // grpc-js writes to stderr by itself, where each line is one of our log's.
   setLogVerbosity(logVerbosity.NONE);
-  const server = new GrpcServer(options);
+  const server = new ListeningServer(options);
   await server.bind(listen);
   return server;
 }

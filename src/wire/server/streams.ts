@@ -8,13 +8,7 @@
  * `send` return false; the protocols above send again), a watcher is ended and comes back for the full topology.
  */
 import type { EventEmitter } from 'node:events';
-import {
-  type Metadata,
-  type ServerDuplexStream,
-  ServerInterceptingCall,
-  type ServerInterceptor,
-  type ServerWritableStream,
-} from '@grpc/grpc-js';
+import { type Metadata, ServerInterceptingCall, type ServerInterceptor } from '@grpc/grpc-js';
 import { assert, RingkeepError } from '../../common/errors.ts';
 import { PROTOCOL_MAX } from '../../common/limits.ts';
 import type { Topology } from '../../common/topology.ts';
@@ -54,11 +48,18 @@ import { StreamAdmission } from './admission.ts';
 import { overloaded } from './bounds.ts';
 import { type Host, orRefuse } from './host.ts';
 
-/** What is used of a gRPC server call. */
-interface Call<Message> extends EventEmitter {
+/** What is used of a gRPC server call; framed-call.ts has the same. */
+export interface Call<Message> extends EventEmitter {
+  readonly request?: Hello;
   write(message: Message, taken: () => void): boolean;
   end(): void;
   getPeer(): string;
+}
+
+/** Stops and continues the reading of a call. */
+export interface Gate {
+  open(): void;
+  close(): void;
 }
 
 interface StreamOptions<Item, Message> extends Omit<OutboxOptions<Item>, 'write'> {
@@ -123,6 +124,17 @@ class ServerStream<Item, Message, Sink extends EndSink = EndSink> implements Str
       // Also the way in which the transport shows a first message that was cut off.
       this.fail(new RingkeepError('INVALID_ARGUMENT', 'the stream ended before its hello'));
     });
+  }
+
+  /** Accepts a caller that says nothing but its hello: gRPC has that with the call, frames bring it next. */
+  acceptReader(open: (peer: Peer, welcome: Welcome) => Sink): void {
+    const { request } = this.#call;
+    if (request !== undefined) return this.accept(request, open);
+    const onHello = (hello: Hello): void => {
+      if (this.#sink === undefined) this.accept(hello, open);
+      else this.fail(new RingkeepError('INVALID_ARGUMENT', 'a second hello'));
+    };
+    this.read(onHello, () => this.close());
   }
 
   /** Checks a hello and has `open` make the sink; a RingkeepError of either fails the stream. */
@@ -192,7 +204,7 @@ function composeReplies(items: ReplyItem[]): ServerMessage {
 
 /** Serves KeyValue.Session: hands requests to the handler as they are admitted, and its replies to the client. */
 export class ServedRequests implements ReplyStream {
-  readonly #gate: ReadGate;
+  readonly #gate: Gate;
   readonly #requests: StreamAdmission;
   readonly #stream: ServerStream<ReplyItem, ServerMessage, RequestSink>;
   /** Requests that may be handed on before the event loop has turned, and whether that is awaited. */
@@ -203,13 +215,12 @@ export class ServedRequests implements ReplyStream {
 
   /** `onEnd` is told when the stream is over. */
   constructor(
-    call: ServerDuplexStream<ClientMessage, ServerMessage>,
+    call: Call<ServerMessage>,
+    gate: Gate,
     host: Host,
     handler: KeyValueHandler,
     onEnd: () => void,
   ) {
-    const gate = gates.get(call.metadata);
-    assert(gate !== undefined, 'the stream was opened without the read-gate interceptor');
     this.#gate = gate;
     this.#requests = new StreamAdmission(host.limits, host.load, call.getPeer(), () => this.bufferedBytes);
     this.#stream = new ServerStream<ReplyItem, ServerMessage, RequestSink>(call, host, {
@@ -371,6 +382,13 @@ export class ServedRequests implements ReplyStream {
 /** A call and its handler share nothing public but the metadata object. */
 const gates = new WeakMap<Metadata, ReadGate>();
 
+/** Returns the gate of a call of gRPC that its caller writes to. */
+export function gateOf({ metadata }: { readonly metadata: Metadata }): Gate {
+  const gate = gates.get(metadata);
+  assert(gate !== undefined, 'the stream was opened without the read-gate interceptor');
+  return gate;
+}
+
 /**
  * Stops reading a server stream without reading ahead. Node's object streams decode up to 16 messages ahead of a
  * paused reader, which at 16 MiB each is no bound; this gate sits below them, where single reads are asked for, so
@@ -420,7 +438,7 @@ export const readGates: ServerInterceptor = (method, call) =>
 
 /** Serves Replication.Subscribe: a node is pushed what we have for it. `onEnd` is told when the stream is over. */
 export function serveSubscribe(
-  call: ServerWritableStream<Hello, PeerBatch>,
+  call: Call<PeerBatch>,
   host: Host,
   handler: ReplicationHandler,
   onEnd: () => void,
@@ -431,7 +449,7 @@ export function serveSubscribe(
     bytesMax: Number.POSITIVE_INFINITY,
     onEnd,
   });
-  stream.accept(call.request, (peer, welcome) => {
+  stream.acceptReader((peer, welcome) => {
     stream.writeWelcome(welcome);
     const isOlder = peer.protocol < PROTOCOL_MAX;
     const push = (messages: PeerMessage[]): boolean => {
@@ -450,7 +468,7 @@ export function serveSubscribe(
 
 /** Serves TopologyService.Watch. `onEnd` is told when the stream is over. */
 export function serveWatch(
-  call: ServerWritableStream<Hello, TopologyMessage>,
+  call: Call<TopologyMessage>,
   host: Host,
   handler: TopologyHandler,
   onEnd: () => void,
@@ -468,7 +486,7 @@ export function serveWatch(
     stream.outbox.close();
     stream.fail(overloaded('the watcher does not read'));
   };
-  stream.accept(call.request, (peer) => handler.onWatch(peer, Object.assign(stream, { send })));
+  stream.acceptReader((peer) => handler.onWatch(peer, Object.assign(stream, { send })));
   return stream;
 }
 
@@ -483,7 +501,7 @@ const NO_CONTROL: ControllerMessage = {
 
 /** Serves Control.Attach: a node and its controller. `onEnd` is told when the stream is over. */
 export function serveAttach(
-  call: ServerDuplexStream<NodeMessage, ControllerMessage>,
+  call: Call<ControllerMessage>,
   host: Host,
   handler: ControlHandler,
   onEnd: () => void,

@@ -1,0 +1,25 @@
+/**
+ * The one slow timer of a process. An idle process costs what its wake-ups cost, whatever it does in them: so all that has to be
+ * done now and then is done in the same one. It keeps no process alive, and is gone with its last listener.
+ */
+import { PULSE_MS } from './limits.ts';
+
+const listeners = new Set<() => void>();
+let timer: NodeJS.Timeout | undefined;
+
+/** Runs something with every pulse, or every so many, until the function that it returns is called. */
+export function onPulse(run: () => void, every = 1): () => void {
+  let pulses = 0;
+  const listener = (): void => {
+    if (++pulses % every === 0) run();
+  };
+  listeners.add(listener);
+  timer ??= setInterval(() => {
+    for (const each of listeners) each();
+  }, PULSE_MS).unref();
+  return () => {
+    if (!listeners.delete(listener) || listeners.size > 0) return;
+    clearInterval(timer);
+    timer = undefined;
+  };
+}
