@@ -213,7 +213,8 @@ export function jobOf(settings: Settings, url: string): Omit<Job, 'part' | 'part
     settings;
   const seconds = ((durationMs ?? 0) + warmUpMs) / 1_000;
   const expectedOperations = runs * (operations ?? seconds * (rate ?? GUESSED_RATE));
-  return { url, mode, ack, read, requestTimeoutMs, workload, expectedOperations, seed: settings.seed };
+  const { seed, variant = {} } = settings;
+  return { url, mode, ack, read, requestTimeoutMs, workload, expectedOperations, seed, variant };
 }
 
 /** Settles as `work` does, or rejects with the reason of `stopped`, whichever is first. */

@@ -6,6 +6,7 @@ import type { WantedShape } from '#src/cli/up/layout.ts';
 import type { Ack, ReadLevel } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import type { ArrivalKind } from './load/arrivals.ts';
+import type { Variant } from './load/messages.ts';
 import type { SweepPlan } from './report/knee.ts';
 import type { KillPlan } from './servers/failover.ts';
 import type { Server } from './servers/sampler.ts';
@@ -44,6 +45,7 @@ export interface Settings {
   readonly kill: KillPlan | null;
   /** Servers that are asked over HTTP. */
   readonly servers: readonly Server[];
+  readonly variant?: Variant;
 }
 
 const SECOND_MS = 1_000;

@@ -1,5 +1,5 @@
 /**
- * A client process of the benchmark: started by the command, told by messages what to do, ended with it. It keeps its client
+ * A client process of the benchmark: started by the command, told by messages what to do, ended with it. It keeps its clients
  * and its records from one run to the next.
  */
 import { type EventLoopUtilization, performance } from 'node:perf_hooks';
@@ -15,7 +15,13 @@ import { Loop, type LoopHost, type LoopOptions, type Slot } from './loop.ts';
 import type { ClientReport, FromClient, Job, RunPlan, ToClient } from './messages.ts';
 import { monotonicMs } from './monotonic.ts';
 import { Recorder } from './recorder.ts';
-import { createTarget, describeFailure } from './target.ts';
+import {
+  createDependentTarget,
+  createTarget,
+  describeFailure,
+  type Target,
+  targetPerSlot,
+} from './target.ts';
 
 const TICK_MS = 1;
 /** The client's own bound is no reason for a benchmark's operation to fail; the bound here is `inFlightMax`. */
@@ -62,10 +68,16 @@ function wait(untilMs: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, Math.max(0, untilMs - monotonicMs())));
 }
 
+/** An SDK client, and the workload's keyspace through it. */
+interface Connection {
+  readonly client: RingkeepClient;
+  readonly space: Keyspace<Uint8Array>;
+}
+
 class ClientProcess {
   readonly #job: Job;
-  readonly #client: RingkeepClient;
-  readonly #space: Keyspace<Uint8Array>;
+  /** At least one; the first loads the records. */
+  readonly #connections: readonly Connection[];
   readonly #sequence: Sequence;
   #partitions = 0;
 
@@ -73,14 +85,17 @@ class ClientProcess {
     const { url, mode, ack, requestTimeoutMs, workload, part, parts } = job;
     const limits = { operationsMax: CLIENT_OPERATIONS_MAX, operationBytesMax: CLIENT_BYTES_MAX };
     this.#job = job;
-    this.#client = connect(url, { mode, requestTimeoutMs, ...limits });
-    this.#space = this.#client.keyspace<Uint8Array>(workload.table, { codec: 'bytes', ack });
+    this.#connections = Array.from({ length: job.variant.clients ?? 1 }, () => {
+      const client = connect(url, { mode, requestTimeoutMs, ...limits });
+      return { client, space: client.keyspace<Uint8Array>(workload.table, { codec: 'bytes', ack }) };
+    });
     const expected = expectedRecords(workload, job.expectedOperations);
     this.#sequence = new Sequence(workload, { part, parts, seed: job.seed, expected });
   }
 
   async open(): Promise<number> {
-    this.#partitions = await this.#client.partitions();
+    const told = await Promise.all(this.#connections.map(({ client }) => client.partitions()));
+    this.#partitions = told[0]!;
     return this.#partitions;
   }
 
@@ -113,7 +128,7 @@ class ClientProcess {
   async #write(key: string): Promise<void> {
     for (let attempt = 1; ; attempt += 1) {
       try {
-        await this.#space.put(key, this.#sequence.value(key));
+        await this.#connections[0]!.space.put(key, this.#sequence.value(key));
         return;
       } catch (error) {
         // The same value again does no harm, whatever became of the first.
@@ -158,21 +173,27 @@ class ClientProcess {
     };
   }
 
+  #target(tellPartition: boolean): Target {
+    const { workload, read, part, variant } = this.#job;
+    const { dependent } = variant;
+    const optionsOf = (slot: number) => ({
+      ...this.#connections[slot % this.#connections.length]!,
+      ...{ table: workload.table, valueBytes: valueBytesMax(workload), read, tellPartition },
+      ...{ sequence: this.#sequence, partitions: this.#partitions },
+    });
+    if (dependent !== undefined) {
+      return targetPerSlot((slot) => createDependentTarget(optionsOf(slot), dependent, `${part}-${slot}`));
+    }
+    if (this.#connections.length === 1) return createTarget(optionsOf(0));
+    return targetPerSlot((slot) => createTarget(optionsOf(slot)));
+  }
+
   #host(plan: RunPlan, gaps: GapRecorder | null): LoopHost {
-    const target = {
-      client: this.#client,
-      table: this.#job.workload.table,
-      space: this.#space,
-      sequence: this.#sequence,
-      partitions: this.#partitions,
-      valueBytes: valueBytesMax(this.#job.workload),
-      read: this.#job.read,
-    };
     const note = (slot: Slot, now: number) => gaps?.success(slot.partition, now);
     return {
       now: monotonicMs,
       plan: (planned) => this.#sequence.next(planned),
-      issue: createTarget({ ...target, tellPartition: gaps !== null }),
+      issue: this.#target(gaps !== null),
       describe: describeFailure,
       eachTick: plan.spin ? everyTurn : everyTick,
       ...(gaps === null ? {} : { succeeded: note }),
@@ -198,8 +219,8 @@ class ClientProcess {
     };
   }
 
-  close(): Promise<void> {
-    return this.#client.close();
+  async close(): Promise<void> {
+    await Promise.all(this.#connections.map(({ client }) => client.close()));
   }
 }
 

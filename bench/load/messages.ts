@@ -8,8 +8,20 @@ import type { Gap } from './gaps.ts';
 import type { LoopTotals } from './loop.ts';
 import type { Interval } from './recorder.ts';
 
+/** Writes whose result depends on the value that is there. */
+export type DependentWrite = 'ifVersion' | 'increment';
+
+/** Loads that only studies ask for. */
+export interface Variant {
+  /** SDK clients in each process, each with connections of its own; they share the operations in flight. Default: 1. */
+  readonly clients?: number;
+  /** Every operation is such a write instead of the workload's, all of them on one partition. */
+  readonly dependent?: DependentWrite;
+}
+
 /** What a client process is, for all of its runs. */
 export interface Job {
+  readonly variant: Variant;
   readonly url: string;
   readonly mode: 'routed' | 'direct';
   readonly ack: Ack;

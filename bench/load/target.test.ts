@@ -1,9 +1,16 @@
 import { describe, expect, it } from 'vitest';
 import type { Keyspace, RingkeepClient } from '#src/client/index.ts';
+import { partitionOf } from '#src/common/hash.ts';
 import { readParameters } from '../workload/parameters.ts';
 import { type Kind, Sequence } from '../workload/workload.ts';
 import type { Slot } from './loop.ts';
-import { createTarget, describeFailure } from './target.ts';
+import {
+  createDependentTarget,
+  createTarget,
+  describeFailure,
+  type Target,
+  targetPerSlot,
+} from './target.ts';
 
 /** Runs one operation against a keyspace in memory; returns the code it has failed with, or what it has read. */
 async function operate(
@@ -28,7 +35,10 @@ async function operate(
     read: 'linearizable',
     tellPartition: false,
   } as const;
-  const issue = createTarget({ client, space, sequence, ...shape });
+  return outcomeOf(createTarget({ client, space, sequence, ...shape }), kind);
+}
+
+function outcomeOf(issue: Target, kind: Kind = 'UPDATE'): Promise<unknown> {
   return new Promise((resolve) => {
     issue({
       planned: { kind, record: 3, scanLength: 0 },
@@ -56,5 +66,46 @@ describe('createTarget', () => {
   it('takes what it reads as it is without', async () => {
     expect(await operate('READ', {}, (stored, key) => stored.delete(key))).toBe('nothing');
     expect(await operate('READ', {}, (stored, key) => stored.set(key, new Uint8Array(1)))).toBe('read');
+  });
+});
+
+describe('createDependentTarget', () => {
+  const sequence = { value: () => new Uint8Array(1) } as unknown as Sequence;
+
+  it('puts on the version that it wrote last, fails if that is gone, and goes on afterwards', async () => {
+    let version = 7;
+    const conditions: unknown[] = [];
+    const put = async (_key: string, _value: unknown, options?: { ifVersion: number }) => {
+      conditions.push(options?.ifVersion);
+      const applied = (options?.ifVersion ?? version) === version;
+      if (applied) version += 1;
+      return { applied, version };
+    };
+    const space = { put } as unknown as Keyspace<Uint8Array>;
+    const issue = createDependentTarget({ space, sequence }, 'ifVersion', 'a');
+    const twice = async () => [await outcomeOf(issue), await outcomeOf(issue)];
+    expect(await twice()).toEqual(['done', 'done']);
+    version = 20;
+    expect(await twice()).toEqual(['CONDITION_FAILED', 'done']);
+    expect(await twice()).toEqual(['done', 'done']);
+    expect(conditions).toEqual([undefined, 8, 9, undefined, 21, 22]);
+  });
+
+  it('has a key for each name, all in one partition', async () => {
+    const keys: string[] = [];
+    const space = { increment: async (key: string) => keys.push(key) } as unknown as Keyspace<Uint8Array>;
+    for (const name of 'abcd') await outcomeOf(createDependentTarget({ space, sequence }, 'increment', name));
+    expect(new Set(keys).size).toBe(4);
+    expect(new Set(keys.map((key) => partitionOf(Buffer.from(key), 1_024))).size).toBe(1);
+  });
+});
+
+describe('targetPerSlot', () => {
+  it('keeps each slot with its own target', () => {
+    const used: number[] = [];
+    const issue = targetPerSlot((number) => () => void used.push(number));
+    const [first, second] = [{} as Slot, {} as Slot];
+    for (const slot of [first, second, second, first]) issue(slot);
+    expect(used).toEqual([0, 1, 1, 0]);
   });
 });

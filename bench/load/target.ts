@@ -7,6 +7,7 @@ import { type Outcome, RingkeepError } from '#src/common/errors.ts';
 import { partitionOf } from '#src/common/hash.ts';
 import type { Sequence } from '../workload/workload.ts';
 import type { Slot } from './loop.ts';
+import type { DependentWrite } from './messages.ts';
 import type { Failure } from './recorder.ts';
 
 /** Read levels that a cluster offers. */
@@ -71,8 +72,11 @@ async function readChecked(
   return value;
 }
 
-/** Returns the function that starts operations. */
-export function createTarget(options: TargetOptions): (slot: Slot) => void {
+/** Starts the operation of a slot. */
+export type Target = (slot: Slot) => void;
+
+/** Returns the function that starts the operations of a workload. */
+export function createTarget(options: TargetOptions): Target {
   const { space, sequence, partitions, tellPartition } = options;
   const { records, dataIntegrity } = sequence;
   // Without options, the client takes its shortest way.
@@ -115,8 +119,51 @@ export function createTarget(options: TargetOptions): (slot: Slot) => void {
   };
 }
 
+/** A put whose condition did not hold, although nobody else writes its key. */
+class ConditionFailed extends Error implements Failure {
+  readonly code = 'CONDITION_FAILED';
+  readonly outcome: Outcome = 'not_applied';
+}
+
+/**
+ * Returns a target that writes one key again and again, for one slot; the keys of all names lie in one partition. With `ifVersion`,
+ * a put is plain as long as the version is not known: the first one, and the one after a failure.
+ */
+export function createDependentTarget(
+  { space, sequence }: Pick<TargetOptions, 'space' | 'sequence'>,
+  write: DependentWrite,
+  name: string,
+): Target {
+  const key = `{dependent}${write}-${name}`;
+  if (write === 'increment') return (slot) => void space.increment(key).then(slot.succeed, slot.fail);
+  let known: number | null = null;
+  return (slot) => {
+    const condition = known === null ? undefined : { ifVersion: known };
+    known = null;
+    space.put(key, sequence.value(key), condition).then(({ applied, version }) => {
+      if (!applied) return slot.fail(new ConditionFailed(key));
+      known = version;
+      slot.succeed();
+    }, slot.fail);
+  };
+}
+
+/** Returns a target that gives each slot one of its own for good, made by `create` of the slot's number, from 0. */
+export function targetPerSlot(create: (number: number) => Target): Target {
+  const targets = new Map<Slot, Target>();
+  return (slot) => {
+    let target = targets.get(slot);
+    if (target === undefined) {
+      target = create(targets.size);
+      targets.set(slot, target);
+    }
+    target(slot);
+  };
+}
+
 /** Returns what is known of an error of the client. @throws what is none of its errors */
 export function describeFailure(error: unknown): Failure {
-  if (error instanceof RingkeepError || error instanceof WrongValue) return error;
+  if (error instanceof RingkeepError || error instanceof WrongValue || error instanceof ConditionFailed)
+    return error;
   throw error;
 }
