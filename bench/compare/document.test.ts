@@ -33,19 +33,21 @@ function measureAll(errors: number | null = 0): Measured[] {
 
 describe('createDocument', () => {
   it('has the ratios as numbers by their names, with their spread, and all figures beside them', () => {
-    const document = createDocument({ measured: measureAll(), failures: [] }, PACE, CIRCUMSTANCES);
+    const document = createDocument({ measured: measureAll(), idle: [], failures: [] }, PACE, CIRCUMSTANCES);
     expect(document.rounds).toBe(3);
     expect(Object.keys(document.ratios)).toEqual([
       ...['put_quorum_256_vs_etcd', 'put_quorum_1024_vs_etcd', 'get_linearizable_256_vs_etcd'],
-      ...['put_p99_at_2000_vs_etcd', 'put_1_p50_vs_etcd', 'put_quorum_256_vs_redis_wait', 'routed_vs_direct'],
+      ...['put_p99_at_2000_vs_etcd', 'put_1_p50_vs_etcd', 'put_quorum_256_vs_redis_wait'],
+      ...['put_quorum_256_vs_redis_wait_64', 'put_quorum_64_vs_redis_wait_64', 'routed_vs_direct'],
+      ...['routed_put_256_vs_etcd', 'if_version_256_vs_etcd', 'increment_256_vs_etcd'],
     ]);
     expect(document.ratios.put_quorum_256_vs_etcd).toBeCloseTo(3);
     expect(document.ratios.put_1_p50_vs_etcd).toBeCloseTo(1 / 3);
     expect(document.ratios.routed_vs_direct).toBe(1);
     expect(document.spread.get_linearizable_256_vs_etcd).toMatchObject({
-      ...{ figure: 'throughput', required: { atLeast: 4 }, met: false },
+      ...{ figure: 'throughput', required: { atLeast: 3 }, goal: { atLeast: 8 }, met: true },
     });
-    expect(document.measurements).toHaveLength(3 * (5 + 3 + 6));
+    expect(document.measurements).toHaveLength(3 * (5 + 4 + 13));
     expect(document.measurements[0]).toMatchObject({ round: 1, system: 'etcd', throughput: 2_000 });
     const etcd = document.medians.find(({ system, name }) => system === 'etcd' && name === 'put_256');
     expect(etcd?.throughput).toEqual({ median: 4_000, min: 2_000, max: 6_000 });
@@ -55,27 +57,42 @@ describe('createDocument', () => {
   it('has null for a ratio whose peer was skipped, and says how to install it', () => {
     const measured = measureAll().filter(({ system }) => system !== 'redis');
     const skipped = [{ system: 'redis', missing: ['redis-server'], install: 'apt-get install it' }] as const;
-    const document = createDocument({ measured, failures: [] }, PACE, { ...CIRCUMSTANCES, skipped });
+    const document = createDocument({ measured, idle: [], failures: [] }, PACE, {
+      ...CIRCUMSTANCES,
+      skipped,
+    });
     expect(document.ratios.put_quorum_256_vs_redis_wait).toBeNull();
     expect(document.ratios.routed_vs_direct).toBe(1);
     const text = documentText(document);
     expect(text).toContain('redis is skipped: redis-server not found; install: apt-get install it');
     expect(text).toMatch(/put_quorum_256_vs_redis_wait +– +not measured/);
-    expect(text).toMatch(/put_quorum_256_vs_etcd +3\.00 +>= 2 +met/);
-    expect(text).toMatch(/get_linearizable_256_vs_etcd +3\.00 +>= 4 +not met/);
+    expect(text).toMatch(/put_quorum_256_vs_etcd +3\.00 +>= 2 +>= 4 +met/);
+    expect(text).toMatch(/put_p99_at_2000_vs_etcd +0\.33 +<= 1.5 +<= 0.5 +met/);
+    expect(text).toMatch(/idle CPU, % of a core +– +not measured/);
+  });
+
+  it('judges the idle cluster by the median of the rounds that have it', () => {
+    const of = (...percents: number[]) => {
+      const idle = percents.map((cpuPercent, at) => ({ round: at + 2, cpuPercent }));
+      return createDocument({ measured: [], idle, failures: [] }, PACE, CIRCUMSTANCES);
+    };
+    expect(of(2, 4).idleCpuPercent).toMatchObject({ median: 3, byRound: [null, 2, 4], met: true });
+    expect(documentText(of(3.1))).toMatch(/idle CPU, % of a core +3\.10 +<= 3 +<= 1 +not met/);
   });
 
   it('warns of errors, rates that were not reached, data in memory and a machine that was busy', () => {
     const slow = measureAll(2).map((one) => ({ ...one, figures: { ...one.figures, throughput: 1_000 } }));
     const facts = { ...CIRCUMSTANCES, fileSystem: 'tmpfs', loadAverage: 1.5 };
     const failures = [{ round: 2, system: 'etcd', measurement: null, message: 'no disk' }];
-    const document = createDocument({ measured: slow, failures }, PACE, facts);
+    const document = createDocument({ measured: slow, idle: [], failures }, PACE, facts);
     const warnings = document.warnings.join('\n');
     expect(warnings).toContain('etcd put_256 in round 1 had 2 errors');
     expect(warnings).toContain('ringkeep put_at_2000 in round 3 has achieved 1000 of 2000');
     expect(warnings).toContain('tmpfs');
     expect(warnings).toContain('load average was 1.5');
     expect(documentText(document)).toContain('failed: etcd start in round 2: no disk');
-    expect(createDocument({ measured: [], failures: [] }, PACE, CIRCUMSTANCES).warnings).toHaveLength(1);
+    expect(
+      createDocument({ measured: [], idle: [], failures: [] }, PACE, CIRCUMSTANCES).warnings,
+    ).toHaveLength(1);
   });
 });

@@ -10,6 +10,7 @@ import type { Machine, Circumstances as Made } from '../servers/machine.ts';
 import type { Comparison, RoundFailure } from './measure.ts';
 import {
   type Figures,
+  IDLE,
   MEASUREMENTS,
   type Measured,
   OPEN_RATE,
@@ -31,10 +32,19 @@ export interface ComparedSystem {
   readonly setting: string;
 }
 
+export type Bound = { readonly atLeast: number } | { readonly atMost: number };
+
 /** A ratio over the rounds, and what it has to be. */
 export interface ShownRatio extends RatioResult {
   readonly figure: 'throughput' | 'p50' | 'p99';
-  readonly required: { readonly atLeast: number } | { readonly atMost: number };
+  readonly required: Bound;
+  readonly goal: Bound | null;
+}
+
+/** The CPU of Ringkeep's idle cluster over the rounds, in percent of one core, and what it has to be. */
+export interface ShownIdle extends RatioResult {
+  readonly required: Bound;
+  readonly goal: Bound;
 }
 
 /** The figures of one measurement over the rounds. */
@@ -63,6 +73,8 @@ export interface CompareDocument extends Circumstances {
   /** Medians of the rounds; null: not measured. */
   readonly ratios: Readonly<Record<string, number | null>>;
   readonly spread: Readonly<Record<string, ShownRatio>>;
+  /** Null: not measured. */
+  readonly idleCpuPercent: ShownIdle | null;
   readonly medians: readonly ShownMedian[];
   readonly measurements: readonly (Omit<Measured, 'figures'> & Figures)[];
   readonly failures: readonly RoundFailure[];
@@ -106,18 +118,35 @@ function warningsOf(measured: readonly Measured[], circumstances: Circumstances)
   return [...warnings, ...machineWarnings(circumstances)];
 }
 
+function idleOf(idle: Comparison['idle'], rounds: number): ShownIdle | null {
+  if (idle.length === 0) return null;
+  const spread = spreadOf(idle.map(({ cpuPercent }) => cpuPercent));
+  const inRound = (at: number) => idle.find(({ round }) => round === at + 1)?.cpuPercent ?? null;
+  return {
+    ...spread,
+    byRound: Array.from({ length: rounds }, (_, at) => inRound(at)),
+    ...{
+      met: spread.median <= IDLE.required,
+      required: { atMost: IDLE.required },
+      goal: { atMost: IDLE.goal },
+    },
+  };
+}
+
 /** Returns the document of a comparison. */
 export function createDocument(
-  { measured, failures }: Comparison,
+  { measured, idle, failures }: Comparison,
   pace: Pace,
   circumstances: Circumstances,
 ): CompareDocument {
   const results = RATIOS.map((plan) => ({ plan, result: ratioOver(plan, measured, pace.rounds) }));
   const spread = results.flatMap(({ plan, result }): [string, ShownRatio][] => {
     if (result === null) return [];
-    const { name, figure, required } = plan;
-    const bound = figure === 'throughput' ? { atLeast: required } : { atMost: required };
-    return [[name, { ...result, figure, required: bound }]];
+    const { name, figure, required, goal } = plan;
+    const bound = (value: number) => (figure === 'throughput' ? { atLeast: value } : { atMost: value });
+    return [
+      [name, { ...result, figure, required: bound(required), goal: goal === null ? null : bound(goal) }],
+    ];
   });
   return {
     format: FORMAT,
@@ -126,6 +155,7 @@ export function createDocument(
     rounds: pace.rounds,
     ratios: Object.fromEntries(results.map(({ plan, result }) => [plan.name, result?.median ?? null])),
     spread: Object.fromEntries(spread),
+    idleCpuPercent: idleOf(idle, pace.rounds),
     medians: mediansOf(measured),
     measurements: measured.map(({ figures, ...what }) => ({ ...what, ...figures })),
     failures,
@@ -145,14 +175,22 @@ function medianRows(medians: readonly ShownMedian[]): string[][] {
   ]);
 }
 
-function ratioRows({ spread }: CompareDocument): string[][] {
-  return RATIOS.map(({ name }) => {
-    const ratio = spread[name];
-    if (ratio === undefined) return [name, '–', '', 'not measured'];
-    const { required, met } = ratio;
-    const bound = 'atLeast' in required ? `>= ${required.atLeast}` : `<= ${required.atMost}`;
-    return [name, spreadText(ratio, fine), bound, met ? 'met' : 'not met'];
-  });
+function boundText(bound: Bound | null): string {
+  if (bound === null) return '–';
+  return 'atLeast' in bound ? `>= ${bound.atLeast}` : `<= ${bound.atMost}`;
+}
+
+function judgedRow(name: string, shown: ShownRatio | ShownIdle | null): string[] {
+  if (shown === null) return [name, '–', '', '', 'not measured'];
+  const { required, goal, met } = shown;
+  return [name, spreadText(shown, fine), boundText(required), boundText(goal), met ? 'met' : 'not met'];
+}
+
+function ratioRows({ spread, idleCpuPercent }: CompareDocument): string[][] {
+  return [
+    ...RATIOS.map(({ name }) => judgedRow(name, spread[name] ?? null)),
+    judgedRow('idle CPU, % of a core', idleCpuPercent),
+  ];
 }
 
 /** Returns how to install what is missing for a system, as a line. */
@@ -175,7 +213,7 @@ export function documentText(document: CompareDocument): string {
       ...medianRows(document.medians),
     ]),
     '',
-    textTable([['ratio', 'median (lowest–highest)', 'required', ''], ...ratioRows(document)]),
+    textTable([['ratio', 'median (lowest–highest)', 'required', 'goal', ''], ...ratioRows(document)]),
     '',
     ...skipped.map(skippedText),
     ...failures.map(

@@ -5,12 +5,13 @@
  */
 import { Command } from 'commander';
 import { count, note } from '#src/cli/shared/index.ts';
+import { RingkeepError } from '#src/common/errors.ts';
 import { someOf } from '../options.ts';
 import { runStudy } from '../study/index.ts';
 import { type CompareDocument, createDocument, documentText, skippedText } from './document.ts';
 import { etcdSystem } from './etcd.ts';
 import { runComparison } from './measure.ts';
-import { estimateSeconds, type Pace, SYSTEMS, type SystemName } from './measurements.ts';
+import { estimateSeconds, NAMES, type Pace, SYSTEMS, type SystemName, systemsFor } from './measurements.ts';
 import { redisSystem } from './redis.ts';
 import { ringkeepSystem } from './ringkeep.ts';
 import { type SkippedSystem, type SystemUnderTest, sortSystems } from './system.ts';
@@ -21,6 +22,7 @@ interface Flags {
   readonly warmup: number;
   readonly records: number;
   readonly only: readonly SystemName[];
+  readonly measure?: readonly string[];
   readonly smoke: boolean;
 }
 
@@ -36,14 +38,21 @@ const command = new Command()
   .option('--warmup <s>', 'before each measurement', count(0, 600), 5)
   .option('--records <n>', 'records of Ringkeep and Redis', count(1_000, 1e7), 100_000)
   .option('--only <names>', `these systems only: ${SYSTEMS.join(',')}`, someOf(SYSTEMS), [...SYSTEMS])
+  .option('--measure <names>', `these measurements only: ${NAMES.join(', ')}`, someOf(NAMES))
   .option('--smoke', 'a try: one short round with few records', false);
 
-function tellPlan(systems: readonly SystemUnderTest[], skipped: readonly SkippedSystem[], pace: Pace): void {
+function tellPlan(
+  systems: readonly SystemUnderTest[],
+  skipped: readonly SkippedSystem[],
+  names: readonly string[],
+  pace: Pace,
+): void {
   for (const one of skipped) note(skippedText(one));
   const minutes =
     estimateSeconds(
       systems.map(({ name }) => name),
       pace,
+      names,
     ) / 60;
   note(`${systems.map(({ name }) => name).join(', ')}: about ${minutes.toFixed(1)} minutes`);
   if (minutes > MINUTES_MAX) note(`that is more than ${MINUTES_MAX} minutes: fewer --rounds or --seconds`);
@@ -52,13 +61,17 @@ function tellPlan(systems: readonly SystemUnderTest[], skipped: readonly Skipped
 await runStudy<Flags, CompareDocument>({
   name: 'compare',
   command,
-  suffix: ({ smoke, only }) => (smoke || only.length < SYSTEMS.length ? '-part' : ''),
-  async run({ only, smoke, rounds, seconds, warmup, records }, context, output) {
-    const { systems, skipped } = sortSystems(ALL.filter(({ name }) => only.includes(name)));
+  suffix: ({ smoke, only, measure }) => (smoke || measure || only.length < SYSTEMS.length ? '-part' : ''),
+  async run({ only, measure = NAMES, smoke, rounds, seconds, warmup, records }, context, output) {
+    const wanted = systemsFor(only, measure);
+    if (wanted.length === 0) {
+      throw new RingkeepError('INVALID_ARGUMENT', 'no system of --only has a measurement of --measure');
+    }
+    const { systems, skipped } = sortSystems(ALL.filter(({ name }) => wanted.includes(name)));
     const pace = smoke ? SMOKE : { rounds, seconds, warmUpSeconds: warmup, records };
     const compared = systems.map(({ name, setting, versions }) => ({ name, versions: versions(), setting }));
-    tellPlan(systems, skipped, pace);
-    const comparison = await runComparison(systems, pace, context);
+    tellPlan(systems, skipped, measure, pace);
+    const comparison = await runComparison(systems, measure, pace, context);
     const document = createDocument(comparison, pace, {
       ...output.circumstances(),
       skipped,

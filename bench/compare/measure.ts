@@ -6,7 +6,7 @@
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Context, orderOf } from '../study/index.ts';
-import { type Figures, MEASUREMENTS, type Measured, type Pace } from './measurements.ts';
+import { chosenOf, type Figures, IDLE, type Measured, type Pace } from './measurements.ts';
 import { Processes } from './processes.ts';
 import type { RunningSystem, SystemUnderTest } from './system.ts';
 
@@ -21,6 +21,8 @@ export interface RoundFailure {
 
 export interface Comparison {
   readonly measured: readonly Measured[];
+  /** CPU of Ringkeep's idle cluster in percent of one core, of the rounds that have it. */
+  readonly idle: readonly { readonly round: number; readonly cpuPercent: number }[];
   readonly failures: readonly RoundFailure[];
 }
 
@@ -31,28 +33,37 @@ function summaryOf({ throughput, p50, p99, errors }: Figures): string {
   return `${Math.round(throughput)} operations per second, ${latency}${failed}`;
 }
 
-/** Runs all rounds. What fails is noted, and ends the turn of its system. Rejects with the reason of `stopped` only. */
+/** Runs all rounds of the measurements with these names. What fails is noted, and ends the turn of its system. Rejects with the reason of `stopped` only. */
 export async function runComparison(
   systems: readonly SystemUnderTest[],
+  names: readonly string[],
   pace: Pace,
   context: Context,
 ): Promise<Comparison> {
   const { stopped, say, failed } = context;
   const processes = new Processes();
   const measured: Measured[] = [];
+  const idle: Comparison['idle'][number][] = [];
   const failures: RoundFailure[] = [];
 
   async function runTurn(system: SystemUnderTest, round: number, directory: string): Promise<void> {
+    const chosen = chosenOf(system.name, names);
     let running: RunningSystem | null = null;
     let measurement: string | null = null;
     try {
       running = await system.start({ directory, processes, pace, seed: round, stopped, say });
-      for (const next of MEASUREMENTS[system.name]) {
+      for (const next of chosen.measurements) {
         stopped.throwIfAborted();
         measurement = next.name;
         const figures = await running.measure(next);
         measured.push({ round, system: system.name, name: next.name, figures });
         say(`  ${system.name} ${next.name}: ${summaryOf(figures)}`);
+      }
+      measurement = IDLE.name;
+      const cpuPercent = chosen.idle ? ((await running.idle?.()) ?? null) : null;
+      if (cpuPercent !== null) {
+        idle.push({ round, cpuPercent });
+        say(`  ${system.name} ${IDLE.name}: ${cpuPercent.toFixed(2)} % of a core`);
       }
     } catch (error) {
       const message = failed(`  ${system.name} ${measurement ?? 'start'}`, error);
@@ -76,5 +87,5 @@ export async function runComparison(
       }
     }
   }
-  return { measured, failures };
+  return { measured, idle, failures };
 }

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { orderOf } from '../study/cases.ts';
 import {
+  chosenOf,
   estimateSeconds,
   type Figures,
   isMet,
@@ -10,6 +11,7 @@ import {
   ratioOver,
   SYSTEMS,
   type SystemName,
+  systemsFor,
 } from './measurements.ts';
 
 function measured(round: number, system: SystemName, name: string, figures: Partial<Figures>): Measured {
@@ -53,7 +55,7 @@ describe('ratioOver', () => {
 describe('isMet', () => {
   it('wants throughputs at least, latencies at most as required', () => {
     expect([1.9, 2].map((value) => isMet(PUT, value))).toEqual([false, true]);
-    expect([1, 1.1].map((value) => isMet(plan('put_p99_at_2000_vs_etcd'), value))).toEqual([true, false]);
+    expect([1.5, 1.6].map((value) => isMet(plan('put_p99_at_2000_vs_etcd'), value))).toEqual([true, false]);
     expect([0.4, 0.45].map((value) => isMet(plan('routed_vs_direct'), value))).toEqual([false, true]);
   });
 });
@@ -67,6 +69,13 @@ describe('the plan', () => {
     }
   });
 
+  it('measures what is chosen, in its own order, and starts no system for nothing', () => {
+    const { measurements, idle } = chosenOf('ringkeep', ['put_1', 'set_256', 'get_256']);
+    expect([measurements.map(({ name }) => name), idle]).toEqual([['get_256', 'put_1'], false]);
+    expect(systemsFor(SYSTEMS, ['put_256'])).toEqual(['etcd', 'ringkeep']);
+    expect(systemsFor(SYSTEMS, ['idle'])).toEqual(['ringkeep']);
+  });
+
   it('lets each round begin with another system, and all of them take part', () => {
     const orders = [1, 2, 3, 4].map((round) => orderOf(SYSTEMS, round));
     expect(orders.map(([first]) => first)).toEqual(['etcd', 'redis', 'ringkeep', 'etcd']);
@@ -75,7 +84,7 @@ describe('the plan', () => {
   });
 
   it('stays below twenty minutes as it is by default', () => {
-    const pace = { rounds: 3, seconds: 8, warmUpSeconds: 2, records: 100_000 };
+    const pace = { rounds: 3, seconds: 8, warmUpSeconds: 5, records: 100_000 };
     const seconds = estimateSeconds(SYSTEMS, pace);
     expect(seconds).toBeLessThan(20 * 60);
     expect(seconds).toBeGreaterThan(3 * 14 * 10);

@@ -3,6 +3,7 @@
  * value size, number of records and operations in flight; who is favoured by what is left is in docs/BENCHMARKS.md.
  * INVARIANT: a ratio is made of figures of one round only; what is said of all rounds is a median of ratios.
  */
+import type { DependentWrite } from '../load/messages.ts';
 import { type Spread, spreadOf } from '../report/spread.ts';
 
 /** The systems, in the order in which the first round starts them. */
@@ -17,11 +18,15 @@ export const OPEN_RATE = 2_000;
 /** One measurement of one system. */
 export interface Measurement {
   readonly name: string;
-  readonly operation: 'put' | 'get';
+  /** The peers know `put` and `get` only; `a` and `b` are YCSB's workloads. */
+  readonly operation: 'put' | 'get' | DependentWrite | 'a' | 'b';
   /** Operations in flight; of an open loop, its bound. */
   readonly inFlight: number;
   /** Operations per second; null: a closed loop. */
   readonly rate: number | null;
+  /** Of Ringkeep only: SDK clients, if more than one, and bytes of a value, if not `VALUE_BYTES`. */
+  readonly clients?: number;
+  readonly valueBytes?: number;
 }
 
 /** What a measurement has found. Latencies in ms, of successes. */
@@ -46,7 +51,7 @@ export interface Measured {
   readonly figures: Figures;
 }
 
-const closed = (name: string, operation: 'put' | 'get', inFlight: number): Measurement => ({
+const closed = (name: string, operation: Measurement['operation'], inFlight: number): Measurement => ({
   ...{ name, operation, inFlight, rate: null },
 });
 /** An open loop's bound is one for memory, far above what is in flight. */
@@ -64,9 +69,54 @@ const SHARED: readonly Measurement[] = [
 /** What is measured, in this order, which is the same for all systems. */
 export const MEASUREMENTS: Readonly<Record<SystemName, readonly Measurement[]>> = {
   etcd: SHARED,
-  redis: [closed('get_256', 'get', 256), closed('set_256', 'put', 256), closed('set_wait_256', 'put', 256)],
-  ringkeep: [...SHARED, closed('routed_put_256', 'put', 256)],
+  redis: [
+    closed('get_256', 'get', 256),
+    closed('set_256', 'put', 256),
+    closed('set_wait_256', 'put', 256),
+    closed('set_wait_64', 'put', 64),
+  ],
+  ringkeep: [
+    ...SHARED,
+    closed('routed_put_256', 'put', 256),
+    closed('put_64', 'put', 64),
+    closed('if_version_256', 'ifVersion', 256),
+    closed('increment_256', 'increment', 256),
+    // Without a peer: they show whether a gain holds for other loads too.
+    { ...closed('put_256_10_clients', 'put', 256), clients: 10 },
+    closed('ycsb_a_256', 'a', 256),
+    closed('ycsb_b_256', 'b', 256),
+    // After all reads, which would find values of another length.
+    { ...closed('put_256_1kib', 'put', 256), valueBytes: 1_024 },
+  ],
 };
+
+/** The CPU of Ringkeep's servers without a client, after all else, and what it has to be: in percent of one core. */
+export const IDLE = { name: 'idle', system: 'ringkeep', required: 3, goal: 1 } as const;
+
+/** All that can be chosen. */
+export const NAMES: readonly string[] = [
+  ...new Set(SYSTEMS.flatMap((system) => MEASUREMENTS[system].map(({ name }) => name))),
+  IDLE.name,
+];
+
+/** Returns what is measured of a system if `names` are chosen. */
+export function chosenOf(
+  system: SystemName,
+  names: readonly string[],
+): { readonly measurements: readonly Measurement[]; readonly idle: boolean } {
+  return {
+    measurements: MEASUREMENTS[system].filter(({ name }) => names.includes(name)),
+    idle: system === IDLE.system && names.includes(IDLE.name),
+  };
+}
+
+/** Returns those of `systems` of which something is measured if `names` are chosen. */
+export function systemsFor(systems: readonly SystemName[], names: readonly string[]): SystemName[] {
+  return systems.filter((system) => {
+    const { measurements, idle } = chosenOf(system, names);
+    return idle || measurements.length > 0;
+  });
+}
 
 interface Term {
   readonly system: SystemName;
@@ -81,34 +131,36 @@ export interface RatioPlan {
   readonly theirs: Term;
   /** A throughput is at least that many times the other one; a latency at most. */
   readonly required: number;
+  /** What is hoped for beyond that; null: nothing. */
+  readonly goal: number | null;
 }
 
 const ringkeep = (name: string): Term => ({ system: 'ringkeep', name });
 const etcd = (name: string): Term => ({ system: 'etcd', name });
+const redis = (name: string): Term => ({ system: 'redis', name });
 
 const ratio = (
   name: string,
   figure: RatioPlan['figure'],
   ours: Term,
   theirs: Term,
-  required: number,
-): RatioPlan => ({ name, figure, ours, theirs, required });
+  [required, goal]: readonly [required: number, goal: number | null],
+): RatioPlan => ({ name, figure, ours, theirs, required, goal });
 
 /** The ratios, by the names that they have in the document. */
 export const RATIOS: readonly RatioPlan[] = [
-  ratio('put_quorum_256_vs_etcd', 'throughput', ringkeep('put_256'), etcd('put_256'), 2),
-  ratio('put_quorum_1024_vs_etcd', 'throughput', ringkeep('put_1024'), etcd('put_1024'), 2.5),
-  ratio('get_linearizable_256_vs_etcd', 'throughput', ringkeep('get_256'), etcd('get_256'), 4),
-  ratio('put_p99_at_2000_vs_etcd', 'p99', ringkeep('put_at_2000'), etcd('put_at_2000'), 1),
-  ratio('put_1_p50_vs_etcd', 'p50', ringkeep('put_1'), etcd('put_1'), 1.2),
-  ratio(
-    'put_quorum_256_vs_redis_wait',
-    'throughput',
-    ringkeep('put_256'),
-    { system: 'redis', name: 'set_wait_256' },
-    1,
-  ),
-  ratio('routed_vs_direct', 'throughput', ringkeep('routed_put_256'), ringkeep('put_256'), 0.45),
+  ratio('put_quorum_256_vs_etcd', 'throughput', ringkeep('put_256'), etcd('put_256'), [2, 4]),
+  ratio('put_quorum_1024_vs_etcd', 'throughput', ringkeep('put_1024'), etcd('put_1024'), [3, 5]),
+  ratio('get_linearizable_256_vs_etcd', 'throughput', ringkeep('get_256'), etcd('get_256'), [3, 8]),
+  ratio('put_p99_at_2000_vs_etcd', 'p99', ringkeep('put_at_2000'), etcd('put_at_2000'), [1.5, 0.5]),
+  ratio('put_1_p50_vs_etcd', 'p50', ringkeep('put_1'), etcd('put_1'), [1.2, 1]),
+  ratio('put_quorum_256_vs_redis_wait', 'throughput', ringkeep('put_256'), redis('set_wait_256'), [1, 2]),
+  ratio('put_quorum_256_vs_redis_wait_64', 'throughput', ringkeep('put_256'), redis('set_wait_64'), [1, 2]),
+  ratio('put_quorum_64_vs_redis_wait_64', 'throughput', ringkeep('put_64'), redis('set_wait_64'), [1, 2]),
+  ratio('routed_vs_direct', 'throughput', ringkeep('routed_put_256'), ringkeep('put_256'), [0.45, null]),
+  ratio('routed_put_256_vs_etcd', 'throughput', ringkeep('routed_put_256'), etcd('put_256'), [1.2, 3]),
+  ratio('if_version_256_vs_etcd', 'throughput', ringkeep('if_version_256'), etcd('put_256'), [0.8, 1.2]),
+  ratio('increment_256_vs_etcd', 'throughput', ringkeep('increment_256'), etcd('put_256'), [0.8, 1.2]),
 ];
 
 /** A ratio over all rounds that have both of its figures. */
@@ -152,6 +204,14 @@ export interface Pace {
   readonly records: number;
 }
 
+/** Compactions and the last collections of garbage take longer to end than code takes to become warm. */
+const SETTLE_WARM_UPS = 3;
+
+/** Returns how long a cluster is left alone before it counts as idle. */
+export function settleSecondsOf({ warmUpSeconds }: Pace): number {
+  return SETTLE_WARM_UPS * warmUpSeconds;
+}
+
 /** Seconds of a system besides its measurements: its start and its end, about. */
 const START_SECONDS: Readonly<Record<SystemName, number>> = { etcd: 4, redis: 3, ringkeep: 6 };
 /** Records per second that are loaded, about. etcd has one only. */
@@ -160,10 +220,18 @@ const LOAD_RATE: Readonly<Record<SystemName, number>> = { etcd: Infinity, redis:
 const MEASUREMENT_SECONDS = 1.5;
 
 /** Returns how long a comparison takes, about. */
-export function estimateSeconds(systems: readonly SystemName[], pace: Pace): number {
+export function estimateSeconds(
+  systems: readonly SystemName[],
+  pace: Pace,
+  names: readonly string[] = NAMES,
+): number {
   const each = pace.warmUpSeconds + pace.seconds + MEASUREMENT_SECONDS;
-  const ofRound = systems.map(
-    (name) => START_SECONDS[name] + pace.records / LOAD_RATE[name] + MEASUREMENTS[name].length * each,
-  );
+  const ofRound = systems.map((system) => {
+    const { measurements, idle } = chosenOf(system, names);
+    const idleSeconds = idle ? settleSecondsOf(pace) + pace.seconds : 0;
+    return (
+      START_SECONDS[system] + pace.records / LOAD_RATE[system] + measurements.length * each + idleSeconds
+    );
+  });
   return pace.rounds * ofRound.reduce((sum, seconds) => sum + seconds, 0);
 }

@@ -30,7 +30,7 @@ class Redis implements RunningSystem {
   async measure(measurement: Measurement): Promise<Figures> {
     const { pace, seed, stopped, processes } = this.#host;
     processes.checkServers();
-    if (measurement.name === 'set_wait_256') {
+    if (measurement.name.startsWith('set_wait')) {
       return measureSetWait(this.#port, {
         connections: measurement.inFlight,
         records: pace.records,

@@ -3,37 +3,45 @@
  * which lives as long as the cluster: its code is compiled as it runs, as that of any program of Node.js.
  * Values are functions of their keys, and every read is checked.
  */
-import { runExperiment } from '../experiment.ts';
+import { jobOf, runExperiment, unlessStopped } from '../experiment.ts';
 import { Clients } from '../load/clients.ts';
 import { latencyOf } from '../load/histogram.ts';
 import { SILENT } from '../progress.ts';
 import { type ClusterUnderTest, spawnCluster } from '../servers/cluster.ts';
+import { measureIdle } from '../servers/idle.ts';
 import { readVersion } from '../servers/machine.ts';
 import type { Settings } from '../settings.ts';
-import { readParameters } from '../workload/parameters.ts';
-import { type Figures, type Measurement, VALUE_BYTES } from './measurements.ts';
+import { PRESETS, type Properties, readParameters } from '../workload/parameters.ts';
+import { type Figures, type Measurement, settleSecondsOf, VALUE_BYTES } from './measurements.ts';
 import type { Host, RunningSystem, SystemUnderTest } from './system.ts';
 
 const REQUEST_MS = 10_000;
 const NODES = 3;
 const CLIENT_PROCESSES = 1;
 const REPLICATION_FACTOR = 3;
+/** How the records are written, whatever is measured first. */
+const LOAD: Measurement = { name: 'load', operation: 'put', inFlight: 256, rate: null };
+
+function mixOf(operation: Measurement['operation']): Properties {
+  const [readproportion, updateproportion] = operation === 'get' ? ['1', '0'] : ['0', '1'];
+  return PRESETS[operation] ?? { readproportion, updateproportion, requestdistribution: 'uniform' };
+}
 
 /** Returns what a measurement is as settings of the harness. */
 export function settingsOf(
   measurement: Measurement,
   { pace, seed }: Pick<Host, 'pace' | 'seed'>,
-  cluster: { readonly url: string; readonly load: boolean },
+  url: string,
 ): Settings {
-  const isPut = measurement.operation === 'put';
+  const { operation, clients = 1, valueBytes = VALUE_BYTES } = measurement;
+  const isDependent = operation === 'ifVersion' || operation === 'increment';
   const { workload } = readParameters({
     recordcount: `${pace.records}`,
-    ...{ readproportion: isPut ? '0' : '1', updateproportion: isPut ? '1' : '0' },
-    ...{ requestdistribution: 'uniform', fieldcount: '1', fieldlength: `${VALUE_BYTES}` },
-    dataintegrity: 'true',
+    ...mixOf(operation),
+    ...{ fieldcount: '1', fieldlength: `${valueBytes}`, dataintegrity: 'true' },
   });
   return {
-    ...cluster,
+    ...{ url, load: false, variant: isDependent ? { clients, dependent: operation } : { clients } },
     ...{ spawn: {}, servers: [], workload, workloadName: null, sweep: null, kill: null },
     mode: measurement.name.startsWith('routed') ? 'routed' : 'direct',
     ...{ ack: 'quorum', read: 'linearizable', processes: CLIENT_PROCESSES, runs: 1, seed },
@@ -56,11 +64,10 @@ class Ringkeep implements RunningSystem {
   }
 
   async measure(measurement: Measurement): Promise<Figures> {
-    const { url } = this.#cluster;
-    const settings = settingsOf(measurement, this.#host, { url, load: !this.#loaded });
+    await this.#load();
+    const settings = settingsOf(measurement, this.#host, this.#cluster.url);
     const { stopped } = this.#host;
     const { steps } = await runExperiment(settings, SILENT, stopped, this.#clients);
-    this.#loaded = true;
     const { counts, elapsedMs, throughput, all } = steps[0]!.runs[0]!;
     const { mean, p50, p99 } = latencyOf(all);
     return {
@@ -69,6 +76,23 @@ class Ringkeep implements RunningSystem {
       seconds: elapsedMs / 1_000,
       ...{ throughput, mean, p50, p99 },
     };
+  }
+
+  async idle(): Promise<number | null> {
+    const { pace, stopped } = this.#host;
+    await this.#load();
+    await this.#clients.close();
+    const times = { settleSeconds: settleSecondsOf(pace), seconds: pace.seconds };
+    return measureIdle(this.#cluster.servers(), times, stopped);
+  }
+
+  async #load(): Promise<void> {
+    if (this.#loaded) return;
+    const { url } = this.#cluster;
+    const connected = this.#clients.connect(jobOf(settingsOf(LOAD, this.#host, url), url));
+    const loaded = connected.then(() => this.#clients.load(LOAD.inFlight, () => {}));
+    await unlessStopped(loaded, this.#host.stopped);
+    this.#loaded = true;
   }
 
   async stop(): Promise<void> {

@@ -82,13 +82,12 @@ describe('answeredReads', () => {
 
 describe('settingsOf', () => {
   const pace = { rounds: 1, seconds: 8, warmUpSeconds: 2, records: 500 };
-  const of = (name: string) =>
-    settingsOf(measurement(name), { pace, seed: 1 }, { url: 'ringkeep://127.0.0.1:1', load: true });
+  const of = (name: string) => settingsOf(measurement(name), { pace, seed: 1 }, 'ringkeep://127.0.0.1:1');
 
   it('writes to a quorum and reads with values checked, uniformly over all records', () => {
     expect(of('get_256')).toMatchObject({
       ...{ ack: 'quorum', read: 'linearizable', mode: 'direct', inFlightMax: 256, rate: null },
-      ...{ durationMs: 8_000, warmUpMs: 2_000, processes: 1, load: true },
+      ...{ durationMs: 8_000, warmUpMs: 2_000, processes: 1 },
       workload: {
         ...{ dataIntegrity: true, requestDistribution: 'uniform', recordCount: 500 },
         ...{ fieldCount: 1, fieldLength: 100, proportions: { READ: 1, UPDATE: 0 } },
@@ -97,5 +96,19 @@ describe('settingsOf', () => {
     expect(of('put_1024')).toMatchObject({ inFlightMax: 1_024, workload: { proportions: { UPDATE: 1 } } });
     expect(of('put_at_2000')).toMatchObject({ rate: 2_000, arrival: 'fixed' });
     expect(of('routed_put_256')).toMatchObject({ mode: 'routed', inFlightMax: 256 });
+  });
+
+  it('varies one thing in each of the further loads', () => {
+    expect(of('put_256').variant).toEqual({ clients: 1 });
+    expect(of('if_version_256').variant).toMatchObject({ dependent: 'ifVersion' });
+    expect(of('increment_256').variant).toMatchObject({ dependent: 'increment' });
+    expect(of('put_256_10_clients')).toMatchObject({ inFlightMax: 256, variant: { clients: 10 } });
+    expect(of('put_256_1kib').workload.fieldLength).toBe(1_024);
+    for (const [name, READ] of [
+      ['ycsb_a_256', 0.5],
+      ['ycsb_b_256', 0.95],
+    ] as const) {
+      expect(of(name).workload).toMatchObject({ requestDistribution: 'zipfian', proportions: { READ } });
+    }
   });
 });

@@ -35,6 +35,8 @@ export interface Host {
 export interface RunningSystem {
   /** Measures once; rejects if it could not. */
   measure(measurement: Measurement): Promise<Figures>;
+  /** Ends its clients for good, and resolves with the CPU of its servers then, in percent of one core; null: not to be seen. */
+  idle?(): Promise<number | null>;
   /** Ends its processes. Never rejects, and may be called again. */
   stop(): Promise<void>;
 }

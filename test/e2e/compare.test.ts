@@ -57,9 +57,14 @@ describe('the comparison', () => {
     const shared = ['get_256', 'put_256', 'put_1024', 'put_1', 'put_at_2000'];
     expect(Object.fromEntries(measured)).toEqual({
       ...(there('etcd') ? { etcd: shared } : {}),
-      ...(there('redis') ? { redis: ['get_256', 'set_256', 'set_wait_256'] } : {}),
-      ringkeep: [...shared, 'routed_put_256'],
+      ...(there('redis') ? { redis: ['get_256', 'set_256', 'set_wait_256', 'set_wait_64'] } : {}),
+      ringkeep: [
+        ...shared,
+        ...['routed_put_256', 'put_64', 'if_version_256', 'increment_256'],
+        ...['put_256_10_clients', 'ycsb_a_256', 'ycsb_b_256', 'put_256_1kib'],
+      ],
     });
+    if (process.platform === 'linux') expect(document.idleCpuPercent?.median).toBeGreaterThan(0);
     // On a machine that is busy with other things, nothing at all may end within the second that is measured.
     const stalled = document.measurements.some(({ throughput }) => throughput === 0);
     for (const [name, ratio] of Object.entries(document.ratios)) {
@@ -81,7 +86,18 @@ describe('the comparison', () => {
       mkdirSync(data);
       const output = join(root, 'none.json');
       const pace = ['--seconds', '1', '--warmup', '0', '--rounds', '100', '--records', '1000'];
-      const args = [PROGRAM, '--only', system, ...pace, '--data', data, '--output', output];
+      const args = [
+        PROGRAM,
+        '--only',
+        system,
+        '--measure',
+        'get_256,put_256',
+        ...pace,
+        '--data',
+        data,
+        '--output',
+        output,
+      ];
       const child = spawn(process.execPath, args, { stdio: ['ignore', 'ignore', 'pipe'] });
       let told = '';
       child.stderr.on('data', (chunk: Buffer) => {
