@@ -99,7 +99,7 @@ export const PURE = [
   '^lab/chaos/(plan|figures|breaches|verdict|summary|text|cluster/health)\\.ts$',
   '^bench/(load/(arrivals|gaps|histogram|recorder)|profile/budget|servers/sample)\\.ts$',
   '^bench/compare/(document|etcd-requests|h2load-log|measurements|redis-benchmark|resp)\\.ts$',
-  '^bench/(growth|moves|reads)/(conditions|dimensions|document|figures|memory|page|rules)\\.ts$',
+  '^bench/(growth|moves|reads)/(checks|conditions|dimensions|document|figures|memory|page|rules)\\.ts$',
 ];
 const library = (names) => `(^|/)node_modules/(${names})/`;
 const PURE_LIBRARIES = library('msgpackr|@node-rs|hdr-histogram-js');

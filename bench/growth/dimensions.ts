@@ -9,8 +9,8 @@ export const DIMENSIONS = ['keys', 'partitions', 'values', 'nodes', 'inflight'] 
 
 export type Dimension = (typeof DIMENSIONS)[number];
 
-/** What can be asked for: `memory` is one long run instead of several sizes. */
-export const PARTS = [...DIMENSIONS, 'memory'] as const;
+/** What can be asked for: `memory` is one long run instead of several sizes, `checks` are those of checks.ts. */
+export const PARTS = [...DIMENSIONS, 'checks', 'memory'] as const;
 
 export type Part = (typeof PARTS)[number];
 
@@ -26,7 +26,7 @@ export interface Point extends Size {
 /** What is equal in all points but for the dimension that grows. */
 export const BASE: Size = { records: 10_000, valueBytes: 100, partitions: 12, nodes: 3, inFlight: 256 };
 /** Few at once, so that a short run on a slow machine sees operations begin and end. */
-const QUICK_BASE: Size = { ...BASE, records: 1_000, inFlight: 16 };
+export const QUICK_BASE: Size = { ...BASE, records: 1_000, inFlight: 16 };
 
 const MEBIBYTE = 1024 * 1024;
 /** Values of 1 MiB would otherwise fill memory, of the client and of the messages under way, before anything grows. */

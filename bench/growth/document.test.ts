@@ -3,6 +3,8 @@ import type { Machine } from '../servers/machine.ts';
 import { BASE, type Dimension } from './dimensions.ts';
 import {
   type Circumstances,
+  checkResult,
+  checkText,
   dimensionResult,
   dimensionText,
   type GrowthDocument,
@@ -87,6 +89,34 @@ describe('the document of growth', () => {
       .map(({ length }) => length);
     expect(new Set(widths).size).toBe(1);
     expect(memoryText(MEMORY)).toMatch(/^n1 +2 +300 +1.23\nn2 +1 +1 +–$/m);
+  });
+});
+
+describe('a check in the document', () => {
+  const end = (x: number, serverCpuUs: number) => ({
+    ...{ ...BASE, x, startSeconds: 4, idleCpuPercent: null },
+    runs: { 'YCSB A': { ...FIGURES, serverCpuUs } },
+  });
+  const clients = (serverCpuUs: number) =>
+    checkResult('clients', [end(1, 80), end(50, serverCpuUs)], [], MADE);
+  const broken = checkResult('nodes', [], [{ x: 9, message: 'no <room>' }], MADE);
+
+  it('is told with each verdict', () => {
+    expect(checkText(clients(130))).toMatch(/^check of clients, 1 to 50: met$/m);
+    expect(checkText(clients(280))).toMatch(/^CPU µs\/op, YCSB A +100 +300 +3.00 +2 times +not met$/m);
+    expect(checkText(broken)).toMatch(/^check of nodes: not met\n.*not measured\nfailed: 9: no <room>$/s);
+    const page = renderGrowth({ ...document(), checks: [broken, clients(130)] });
+    expect(page).toContain('check of clients, 1 to 50: met');
+    expect(page).toContain('no &lt;room&gt;');
+  });
+
+  it('replaces its former result only', () => {
+    const earlier = { ...document(), checks: [broken, clients(280)] };
+    expect(mergeDocuments(earlier, { ...document(), checks: [clients(130)] }).checks).toEqual([
+      broken,
+      clients(130),
+    ]);
+    expect(mergeDocuments(earlier, document('keys')).checks).toEqual(earlier.checks);
   });
 });
 

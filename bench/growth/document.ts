@@ -1,12 +1,13 @@
 /**
  * The results of growth as one JSON document, which is also what its tables and its page are made of. Its shape is described
- * by the types below: fields are added, never renamed or removed while `format` stays the same. A dimension that is measured
- * again replaces its former result; the others stay, each with what it was measured with.
+ * by the types below: fields are added, never renamed or removed while `format` stays the same. A dimension or check that is
+ * measured again replaces its former result; the others stay, each with what it was measured with.
  */
 import { formatNumber } from '#lab/report/index.ts';
 import { textTable } from '../report/table.ts';
 import type { Machine, Circumstances as Made } from '../servers/machine.ts';
 import type { Pace, Size } from '../study/index.ts';
+import { CHECKS, type Check, judgeCheck, type MeasuredEnd, type Verdict } from './checks.ts';
 import { DIMENSIONS, type Dimension } from './dimensions.ts';
 import { type Figures, type MeasuredPoint, OPERATIONS, type WorstStorage } from './figures.ts';
 import type { NodeMemory } from './memory.ts';
@@ -33,6 +34,16 @@ export interface DimensionResult extends Circumstances {
   readonly failures: readonly PointFailure[];
 }
 
+export interface CheckResult extends Circumstances {
+  readonly check: Check;
+  /** The base and the far end, as far as they could be measured. */
+  readonly ends: readonly MeasuredEnd[];
+  readonly verdicts: readonly Verdict[];
+  /** Whether all verdicts are. */
+  readonly met: boolean;
+  readonly failures: readonly PointFailure[];
+}
+
 /** The long run under full load. */
 export interface MemoryResult extends Circumstances, Size {
   readonly minutes: number;
@@ -49,6 +60,8 @@ export interface GrowthDocument {
   readonly machine: Machine;
   /** In the order in which they are measured. */
   readonly dimensions: readonly DimensionResult[];
+  /** In the same way; older documents have none. */
+  readonly checks?: readonly CheckResult[];
   readonly memory: MemoryResult | null;
 }
 
@@ -62,18 +75,28 @@ export function dimensionResult(
   return { dimension, ...circumstances, points, findings: judge(dimension, points), failures };
 }
 
+/** Returns the result of a check. */
+export function checkResult(
+  check: Check,
+  ends: readonly MeasuredEnd[],
+  failures: readonly PointFailure[],
+  circumstances: Circumstances,
+): CheckResult {
+  const verdicts = judgeCheck(check, ends);
+  return { check, ...circumstances, ends, verdicts, met: verdicts.every(({ met }) => met), failures };
+}
+
 /** Returns a document with what is new, and with those parts of an earlier one of the same machine that are not. */
 export function mergeDocuments(earlier: GrowthDocument | null, fresh: GrowthDocument): GrowthDocument {
   const same =
     earlier?.format === fresh.format && JSON.stringify(earlier.machine) === JSON.stringify(fresh.machine);
   if (!same || earlier === null) return fresh;
-  const isFresh = (dimension: Dimension) => fresh.dimensions.some((one) => one.dimension === dimension);
+  const dimensions = [...fresh.dimensions, ...earlier.dimensions];
+  const checks = [...(fresh.checks ?? []), ...(earlier.checks ?? [])];
   return {
     ...fresh,
-    dimensions: [
-      ...earlier.dimensions.filter(({ dimension }) => !isFresh(dimension)),
-      ...fresh.dimensions,
-    ].sort((a, b) => DIMENSIONS.indexOf(a.dimension) - DIMENSIONS.indexOf(b.dimension)),
+    dimensions: DIMENSIONS.flatMap((name) => dimensions.find(({ dimension }) => dimension === name) ?? []),
+    checks: CHECKS.flatMap((name) => checks.find(({ check }) => check === name) ?? []),
     memory: fresh.memory ?? earlier.memory,
   };
 }
@@ -101,23 +124,19 @@ function known(value: number | null): string {
   return value === null ? '–' : formatNumber(value);
 }
 
+function figuresRow(x: number, operation: string, figures: Figures): string[] {
+  const { throughput, p50Ms, p99Ms, errors, serverCpuUs, clientCpuUs, nodeRssAnonBytes } = figures;
+  return [
+    ...[formatNumber(x), operation, formatNumber(throughput), formatNumber(p50Ms), formatNumber(p99Ms)],
+    ...[known(serverCpuUs), known(clientCpuUs)],
+    known(nodeRssAnonBytes === null ? null : nodeRssAnonBytes / MEBIBYTE),
+    `${errors}`,
+  ];
+}
+
 /** Returns the figures of a point as rows: puts and gets. */
 export function rowsOf(point: MeasuredPoint): string[][] {
-  return OPERATIONS.map((operation) => {
-    const { throughput, p50Ms, p99Ms, errors, serverCpuUs, clientCpuUs, nodeRssAnonBytes } = point[operation];
-    return [
-      ...[
-        formatNumber(point.x),
-        operation,
-        formatNumber(throughput),
-        formatNumber(p50Ms),
-        formatNumber(p99Ms),
-      ],
-      ...[known(serverCpuUs), known(clientCpuUs)],
-      known(nodeRssAnonBytes === null ? null : nodeRssAnonBytes / MEBIBYTE),
-      `${errors}`,
-    ];
-  });
+  return OPERATIONS.map((operation) => figuresRow(point.x, operation, point[operation]));
 }
 
 /** Returns rows as they are told while points are measured: columns of one width, `null` for the head. */
@@ -160,7 +179,51 @@ export function dimensionText({ dimension, points, findings, failures }: Dimensi
     'storage, of the worst node, since its start',
     textTable([STORAGE_HEAD, ...storageRows(points)]),
     ...findings.map((finding) => `grows faster than it should: ${findingText(finding)}`),
-    ...failures.map(({ x, message }) => `failed: ${formatNumber(x)}: ${message}`),
+    ...failures.map(failureText),
+  ].join('\n');
+}
+
+/** Returns what could not be measured, in words. */
+export function failureText({ x, message }: PointFailure): string {
+  return `failed: ${formatNumber(x)}: ${message}`;
+}
+
+/** Returns the runs at the ends of a check as rows under `COLUMNS`. */
+export function endRows({ ends }: CheckResult): string[][] {
+  return ends.flatMap(({ x, runs }) =>
+    Object.entries(runs).map(([load, figures]) => figuresRow(x, load, figures)),
+  );
+}
+
+/** Head of `verdictRows`. */
+export const VERDICT_HEAD: readonly string[] = ['figure', 'base', 'far end', 'factor', 'at most', ''];
+
+/** Returns the verdicts of a check as rows. */
+export function verdictRows({ verdicts }: CheckResult): string[][] {
+  return verdicts.map(({ figure, base, end, factor, bound, met }) => [
+    ...[figure, known(base), known(end), factor?.toFixed(2) ?? '–'],
+    'factor' in bound ? `${bound.factor} times` : `${bound.value}`,
+    base === null || end === null ? 'not measured' : metText(met),
+  ]);
+}
+
+function metText(met: boolean): string {
+  return met ? 'met' : 'not met';
+}
+
+/** Returns what a check has come to, as a line. */
+export function checkTitle({ check, ends, met }: CheckResult): string {
+  const sizes = ends.map(({ x }) => formatNumber(x)).join(' to ');
+  return `check of ${check}${ends.length === 2 ? `, ${sizes}` : ''}: ${metText(met)}`;
+}
+
+/** Returns the result of a check as lines for people. */
+export function checkText(result: CheckResult): string {
+  return [
+    checkTitle(result),
+    textTable([COLUMNS, ...endRows(result)]),
+    textTable([VERDICT_HEAD, ...verdictRows(result)]),
+    ...result.failures.map(failureText),
   ].join('\n');
 }
 

@@ -1,24 +1,29 @@
 /**
  * How growth is measured. The cases of a dimension are its points (dimensions.ts), each a run of puts and a run of gets; what fails is
- * noted. Memory is one case with one long run.
+ * noted. Those of a check are its two ends (checks.ts), each on a new cluster. Memory is one case with one long run.
  */
 import { noteCircumstances } from '../servers/machine.ts';
 import { type Host, runCases, type Testbed } from '../study/index.ts';
+import { type Check, type End, endsOf, LOADS, type Load, type MeasuredEnd, PLANS } from './checks.ts';
 import { BASE, type Dimension, type Point, pointsOf } from './dimensions.ts';
 import {
+  type CheckResult,
   type Circumstances,
+  checkResult,
   type DimensionResult,
   dimensionResult,
   type MemoryResult,
   type PointFailure,
   progressText,
 } from './document.ts';
-import { figuresOf, type MeasuredPoint, worstOf } from './figures.ts';
+import { type Figures, figuresOf, type MeasuredPoint, worstOf } from './figures.ts';
 import { memoryOf } from './memory.ts';
 
 type GrowthHost = Host<Circumstances['options']>;
 
 const HALF = 0.5;
+/** A new cluster takes this many warm-ups to compile its code, and one that is left alone as many to come to rest. */
+const SETTLE_WARM_UPS = 5;
 
 async function measurePoint(testbed: Testbed, point: Point, { say }: Host): Promise<MeasuredPoint> {
   const load = await testbed.load(point);
@@ -48,6 +53,36 @@ export async function measureDimension(
     ({ x }, error) => failures.push({ x, message: host.failed(`${dimension} ${x}`, error) }),
   );
   return dimensionResult(dimension, points, failures, { ...told(), options: host.pace });
+}
+
+async function measureEnd(testbed: Testbed, check: Check, end: End, host: Host): Promise<MeasuredEnd> {
+  const { loads, atRest } = PLANS[check];
+  const settleSeconds = SETTLE_WARM_UPS * host.pace.warmUpSeconds;
+  host.say(`check of ${check}: ${end.x}`);
+  await testbed.load(end);
+  const runs: Partial<Record<Load, Figures>> = {};
+  for (const load of loads) {
+    const { putShare, distribution } = LOADS[load];
+    // A cold base would look dear, and make any growth look small.
+    const changes = load === loads[0] ? { warmUpMs: settleSeconds * 1_000 } : {};
+    runs[load] = figuresOf(await testbed.run({ ...end, distribution }, putShare, changes));
+  }
+  const idleCpuPercent = atRest ? await testbed.idle(settleSeconds) : null;
+  return { ...end, startSeconds: testbed.startSeconds, idleCpuPercent, runs };
+}
+
+/** Measures both ends of a check, with one client process, and judges them. Rejects only when stopped. */
+export async function measureCheck(check: Check, keysMax: number, study: GrowthHost): Promise<CheckResult> {
+  const host = { ...study, pace: { ...study.pace, processes: 1 } };
+  const told = noteCircumstances(host.directory);
+  const failures: PointFailure[] = [];
+  const ends = await runCases(
+    endsOf(check, keysMax, host.pace.quick),
+    host,
+    (testbed, end) => measureEnd(testbed, check, end, host),
+    ({ x }, error) => failures.push({ x, message: host.failed(`check of ${check} ${x}`, error) }),
+  );
+  return checkResult(check, ends, failures, { ...told(), options: host.pace });
 }
 
 /** Loads a cluster, keeps it under full load, and watches the memory of its nodes. */

@@ -1,13 +1,17 @@
 /**
- * Growth as a page: per dimension the figures as a table, what grows faster than it should, and a chart of each figure; the
+ * Growth as a page: the checks; per dimension the figures as a table, what grows faster than it should, and a chart of each figure; the
  * memory of the long run over time.
  */
 import { type Chart, escapeHtml, formatNumber, type Line, renderPage } from '#lab/report/index.ts';
-import { htmlFigure, htmlTable, machineHtml, madeHtml } from '../report/html.ts';
+import { htmlFigure, htmlTable, machineHtml, madeHtml, paragraph } from '../report/html.ts';
 import {
+  type CheckResult,
   type Circumstances,
   COLUMNS,
+  checkTitle,
   type DimensionResult,
+  endRows,
+  failureText,
   findingText,
   type GrowthDocument,
   MEMORY_HEAD,
@@ -18,6 +22,8 @@ import {
   storageRow,
   storageRows,
   UNITS,
+  VERDICT_HEAD,
+  verdictRows,
 } from './document.ts';
 import { type Figures, OPERATIONS } from './figures.ts';
 
@@ -80,6 +86,16 @@ function dimensionHtml(result: DimensionResult): string {
   ].join('\n');
 }
 
+function checkHtml(result: CheckResult): string {
+  return [
+    paragraph(result.met ? 'ok' : 'illegal', checkTitle(result)),
+    madeWith(result),
+    htmlTable(COLUMNS, endRows(result)),
+    htmlTable(VERDICT_HEAD, verdictRows(result)),
+    ...result.failures.map((failure) => paragraph('illegal', failureText(failure))),
+  ].join('\n');
+}
+
 /** Returns the chart of the long run: RssAnon of each node, one point per sample. */
 export function memoryChart({ byNode }: MemoryResult): Chart {
   const lines: Line[] = byNode.map(({ node, series }) => ({
@@ -110,10 +126,11 @@ function memoryHtml(memory: MemoryResult): string {
 }
 
 /** Returns the page of a document. */
-export function renderGrowth({ machine, dimensions, memory }: GrowthDocument): string {
+export function renderGrowth({ machine, dimensions, checks = [], memory }: GrowthDocument): string {
   const body = [
     '<h1>Growth, one dimension at a time</h1>',
     machineHtml(machine),
+    ...(checks.length === 0 ? [] : ['<h2>Checks</h2>', ...checks.map(checkHtml)]),
     ...dimensions.map(dimensionHtml),
     ...(memory === null ? [] : [memoryHtml(memory)]),
   ].join('\n');

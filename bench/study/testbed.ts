@@ -12,7 +12,9 @@ import { monotonicMs } from '../load/monotonic.ts';
 import { SILENT } from '../progress.ts';
 import type { RunResult } from '../report/run-result.ts';
 import { type ClusterUnderTest, spawnCluster } from '../servers/cluster.ts';
+import { measureIdle } from '../servers/idle.ts';
 import type { Settings } from '../settings.ts';
+import type { Distribution } from '../workload/choosers.ts';
 import { readParameters } from '../workload/parameters.ts';
 import type { Context } from './runner.ts';
 
@@ -38,6 +40,10 @@ export interface Size {
   readonly nodes: number;
   /** Operations in flight over all client processes. */
   readonly inFlight: number;
+  /** SDK clients in each client process. Default: 1. */
+  readonly clients?: number;
+  /** How records are chosen. Default: uniformly. */
+  readonly distribution?: Distribution;
   /** Further flags of its nodes. */
   readonly nodeArgs?: readonly string[];
 }
@@ -59,7 +65,7 @@ const REPLICATION_FACTOR = 3;
 
 /** Returns a run at a size as settings of the harness; `putShare` of the operations are puts, the others gets. */
 export function settingsOf(
-  { records, valueBytes, inFlight }: Size,
+  { records, valueBytes, inFlight, clients = 1, distribution = 'uniform' }: Size,
   pace: Pace,
   putShare: number,
   url: string,
@@ -67,14 +73,14 @@ export function settingsOf(
   const { workload } = readParameters({
     recordcount: `${records}`,
     ...{ readproportion: `${1 - putShare}`, updateproportion: `${putShare}` },
-    ...{ requestdistribution: 'uniform', fieldcount: '1', fieldlength: `${valueBytes}` },
+    ...{ requestdistribution: distribution, fieldcount: '1', fieldlength: `${valueBytes}` },
   });
   return {
     ...{ url, load: false, spawn: {}, servers: [], workload, workloadName: null, sweep: null, kill: null },
     ...{ mode: 'direct', ack: 'quorum', read: 'linearizable', processes: pace.processes, runs: 1, seed: 1 },
     ...{ warmUpMs: pace.warmUpSeconds * 1_000, durationMs: pace.seconds * 1_000, operations: null },
     ...{ rate: null, arrival: 'poisson', inFlightMax: inFlight, spin: false },
-    ...{ requestTimeoutMs: REQUEST_MS, drainMs: REQUEST_MS },
+    ...{ requestTimeoutMs: REQUEST_MS, drainMs: REQUEST_MS, variant: { clients } },
   };
 }
 
@@ -82,13 +88,16 @@ export function settingsOf(
 export class Testbed {
   readonly #host: Host;
   readonly cluster: ClusterUnderTest;
+  /** From the start of its processes until it took writes. */
+  readonly startSeconds: number;
   readonly #directory: string;
   readonly #clients: Clients;
   #loaded = 0;
 
-  private constructor(host: Host, cluster: ClusterUnderTest, directory: string) {
+  private constructor(host: Host, cluster: ClusterUnderTest, directory: string, startSeconds: number) {
     this.#host = host;
     this.cluster = cluster;
+    this.startSeconds = startSeconds;
     this.#directory = directory;
     this.#clients = new Clients(host.pace.processes);
   }
@@ -99,7 +108,9 @@ export class Testbed {
     mkdirSync(directory);
     const shape = { nodes, partitions, replicationFactor: REPLICATION_FACTOR };
     try {
-      return new Testbed(host, await spawnCluster(shape, host.stopped, directory, nodeArgs), directory);
+      const from = monotonicMs();
+      const cluster = await spawnCluster(shape, host.stopped, directory, nodeArgs);
+      return new Testbed(host, cluster, directory, (monotonicMs() - from) / 1_000);
     } catch (error) {
       removeDirectory(directory);
       throw error;
@@ -136,6 +147,13 @@ export class Testbed {
     const settings = { ...settingsOf(size, this.#host.pace, putShare, this.cluster.url), ...changes };
     const { steps } = await runExperiment(settings, SILENT, this.#host.stopped, this.#clients, during);
     return steps[0]!.runs[0]!;
+  }
+
+  /** Ends its clients for good, and resolves with the CPU of the servers once they have settled, as `measureIdle` does. */
+  async idle(settleSeconds: number): Promise<number | null> {
+    const { pace, stopped } = this.#host;
+    await this.#clients.close();
+    return measureIdle(this.cluster.servers(), { settleSeconds, seconds: pace.seconds }, stopped);
   }
 
   /** Asks the nodes what their storage has cost since they started. */

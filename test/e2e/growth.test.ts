@@ -20,16 +20,16 @@ const root = mkdtempSync(join(tmpdir(), 'ringkeep-test-'));
 afterAll(() => rmSync(root, { recursive: true, force: true }));
 
 describe('growth', () => {
-  it('measures one dimension and the memory of a short run, and leaves nothing behind', async () => {
+  it('measures one dimension, one check and the memory of a short run, and leaves nothing behind', async () => {
     const data = join(root, 'data');
     const output = join(root, 'growth.json');
-    const what = ['--quick', '--only', 'keys,memory', '--processes', '2'];
+    const what = ['--quick', '--only', 'keys,memory', '--checks', 'partitions', '--processes', '2'];
     const flags = [...what, '--data', data, '--output', output];
     const { status, stdout, stderr } = await runProgram(process.execPath, [PROGRAM, ...flags], {
       timeoutMs: TIMEOUT_MS,
     });
     expect(status, stderr + stdout).toBe(0);
-    const { dimensions, memory } = JSON.parse(readFileSync(output, 'utf8')) as GrowthDocument;
+    const { dimensions, checks, memory } = JSON.parse(readFileSync(output, 'utf8')) as GrowthDocument;
     expect(dimensions.map(({ dimension, failures }) => [dimension, failures])).toEqual([['keys', []]]);
     // The second point has the records of the first already.
     const { points } = dimensions[0]!;
@@ -55,6 +55,13 @@ describe('growth', () => {
         expect(samples).toBeGreaterThan(1);
       }
     }
+    expect(checks!.map(({ check, ends }) => [check, ends.length])).toEqual([['partitions', 2]]);
+    for (const { runs, startSeconds, idleCpuPercent } of checks![0]!.ends) {
+      expect(runs['YCSB A']!.errors).toBe(0);
+      expect(startSeconds).toBeGreaterThan(0);
+      if (process.platform === 'linux') expect(idleCpuPercent).toBeGreaterThan(0);
+    }
+    expect(stdout).toMatch(/check of partitions, 1 to 16: (not )?met/);
     expect(stdout).toContain('growth by keys');
     expect(readFileSync(join(root, 'growth.html'), 'utf8')).toContain('Memory of the nodes under full load');
     expect(readdirSync(data)).toEqual([]);
@@ -84,7 +91,7 @@ describe('growth', () => {
     const { status, stderr } = await runProgram(process.execPath, [PROGRAM, '--only', 'keys,colours']);
     expect(status).toBe(1);
     expect(stderr).toContain(
-      'There is no "colours"; there are keys, partitions, values, nodes, inflight, memory.',
+      'There is no "colours"; there are keys, partitions, values, nodes, inflight, checks, memory.',
     );
   });
 });
