@@ -81,6 +81,39 @@ describe('drawChart', () => {
     );
   });
 
+  it('writes no label of a mark over another or beyond the edge, and loses none', () => {
+    const mark = fc.record({
+      x: fc.integer({ min: 0, max: 100 }),
+      label: fc.stringMatching(/^[a-z]{1,40}$/),
+    });
+    fc.assert(
+      fc.property(fc.array(mark, { maxLength: 30 }), (marks) => {
+        const svg = drawChart({ ...chart([]), marks });
+        expectWellFormed(svg);
+        const labels = svg.matchAll(
+          /<text x="([\d.]+)" y="([\d.]+)"( text-anchor="end")? class="mark"[^>]*>(\w+)/g,
+        );
+        const boxes = [...labels].map(([, x, y, end, label]) => {
+          const width = label!.length * 7.3;
+          const from = Number(x) - (end === undefined ? 0 : width);
+          return { from, to: from + width, y: Number(y) };
+        });
+        expect(boxes.length + svg.split('<g><title>').length - 1).toBe(marks.length);
+        for (const a of boxes) {
+          expect(a.from >= 0 && a.to <= 960).toBe(true);
+          expect(boxes.filter((b) => Math.abs(a.y - b.y) < 12 && a.from < b.to && b.from < a.to)).toEqual([
+            a,
+          ]);
+        }
+      }),
+    );
+  });
+
+  it('names lines that are alike once', () => {
+    const line = { name: 'before', colour: 1, points: [] };
+    expect(drawChart(chart([line, line])).match(/>before</g)).toHaveLength(1);
+  });
+
   it('breaks a line where a point is missing', () => {
     const svg = drawChart(
       chart([

@@ -1,6 +1,7 @@
 /**
  * Line charts as SVG text for report pages: axes, lines, marks and a legend. Colours are the variables of page.ts, so that a
  * chart follows the scheme of its reader.
+ * INVARIANT: no two labels of marks lie over each other.
  * INVARIANT: whatever the points, the SVG is well-formed and holds finite numbers only; points that are not finite are gaps.
  */
 import { escapeHtml } from './page.ts';
@@ -16,6 +17,7 @@ export interface Axis {
 export type Point = readonly [x: number, y: number];
 
 export interface Line {
+  /** Lines that are alike in name, colour and dashes have one entry in the legend. */
   readonly name: string;
   readonly points: readonly Point[];
   readonly dashed?: boolean;
@@ -25,10 +27,12 @@ export interface Line {
   readonly dots?: boolean;
 }
 
-/** A vertical line across the chart. */
+/** A vertical line across the chart, with its label above it. */
 export interface Mark {
   readonly x: number;
   readonly label: string;
+  /** Number of a line's colour; default: that of a fault. */
+  readonly colour?: number;
 }
 
 /** A stretch of the x axis that is shaded over the whole height. */
@@ -60,6 +64,8 @@ const TOP = 22;
 const BOTTOM = 46;
 const LEGEND_ROW = 20;
 const MARK_ROW = 15;
+/** A mark that finds no room in so many rows has its label as a tooltip only. */
+const MARK_ROWS_MAX = 8;
 const LETTER = 7.3;
 
 /** Returns a number with its thousands apart and no more digits than its size calls for. */
@@ -94,9 +100,13 @@ function legend(lines: readonly Line[]): { readonly svg: string[]; readonly rows
   const svg: string[] = [];
   let x = LEFT;
   let row = 0;
+  const listed = new Set<string>();
   for (const [index, line] of lines.entries()) {
     const { name } = line;
-    const width = 34 + name.length * LETTER;
+    const entry = `${stroke(line, index)} ${name}`;
+    if (listed.has(entry)) continue;
+    listed.add(entry);
+    const width = 42 + name.length * LETTER;
     if (x + width > WIDTH - RIGHT && x > LEFT) {
       x = LEFT;
       row += 1;
@@ -169,17 +179,56 @@ function drawLine(line: Line, index: number, frame: Frame, usable: (point: Point
   });
 }
 
-function drawMark({ x, label }: Mark, index: number, frame: Frame): string {
-  const at = frame.x(x);
-  const nearEnd = at + label.length * LETTER > WIDTH - RIGHT;
-  const anchor = nearEnd ? ' text-anchor="end"' : '';
-  // Marks that are close together would write over each other on one row.
-  const y = frame.top + 12 + (index % 4) * MARK_ROW;
-  const dashes = 'stroke="var(--bad)" stroke-dasharray="3 3"';
-  return (
-    rule(at, frame.top, at, frame.bottom, dashes) +
-    text(at + (nearEnd ? -5 : 5), y, label, `${anchor} class="mark"`)
-  );
+interface PlacedMark extends Mark {
+  /** Pixels of its line, and the stretch that line and label take. */
+  readonly at: number;
+  readonly from: number;
+  readonly to: number;
+  /** Counted upwards from the plot; null: there is no room for its label. */
+  readonly row: number | null;
+}
+
+/** Gives labels rows in which they touch no other; from the right, so that close ones form stairs that no line crosses. */
+function placeMarks(marks: readonly Mark[], place: (x: number) => number): PlacedMark[] {
+  const placed: PlacedMark[] = [];
+  const labelled: PlacedMark[] = [];
+  const rows = Array.from({ length: MARK_ROWS_MAX }, (_, row) => row);
+  for (const mark of [...marks].sort((a, b) => a.x - b.x).reverse()) {
+    const at = place(mark.x);
+    const width = 10 + mark.label.length * LETTER;
+    const [from, to] = at + width > WIDTH ? [at - width, at] : [at, at + width];
+    const taken = labelled.filter((other) => other.from <= to && from <= other.to).map(({ row }) => row!);
+    const row =
+      rows.find((one) => taken.every((other) => other < one)) ?? rows.find((one) => !taken.includes(one));
+    placed.push({ ...mark, at, from, to, row: row ?? null });
+    if (row !== undefined) labelled.push(placed.at(-1)!);
+  }
+  return placed;
+}
+
+/** Labels come last, so that no line is drawn over one. */
+function drawMarks(marks: readonly PlacedMark[], frame: Frame): string[] {
+  const paint = (mark: Mark) =>
+    mark.colour === undefined ? 'var(--bad)' : `var(--line-${mark.colour % LINE_COLOURS})`;
+  const topOf = ({ row }: PlacedMark) => frame.top - (row === null ? 0 : (row + 1) * MARK_ROW);
+  const rules = marks.map((mark) => {
+    const line = rule(
+      mark.at,
+      topOf(mark),
+      mark.at,
+      frame.bottom,
+      `stroke="${paint(mark)}" stroke-dasharray="2 3"`,
+    );
+    return mark.row === null ? `<g><title>${escapeHtml(mark.label)}</title>${line}</g>` : line;
+  });
+  const labels = marks
+    .filter(({ row }) => row !== null)
+    .map((mark) => {
+      const toLeft = mark.from < mark.at;
+      const more = `${toLeft ? ' text-anchor="end"' : ''} class="mark" style="fill: ${paint(mark)}"`;
+      return text(mark.at + (toLeft ? -5 : 5), topOf(mark) + 9, mark.label, more);
+    });
+  return [...rules, ...labels];
 }
 
 function drawBand({ from, to, label, colour: number }: Band, frame: Frame): string {
@@ -215,10 +264,13 @@ export function drawChart(chart: Chart): string {
     ),
   };
   const { svg: legendSvg, rows } = legend(lines);
-  const top = TOP + rows * LEGEND_ROW;
+  const placeX = (value: number) => LEFT + scales.x.place(value) * (WIDTH - LEFT - RIGHT);
+  const placed = placeMarks(drawnMarks, placeX);
+  const markRows = placed.reduce((most, { row }) => Math.max(most, (row ?? -1) + 1), 0);
+  const top = TOP + rows * LEGEND_ROW + markRows * MARK_ROW;
   const bottom = top + HEIGHT - TOP - BOTTOM;
   const frame: Frame = {
-    x: (value) => LEFT + scales.x.place(value) * (WIDTH - LEFT - RIGHT),
+    x: placeX,
     y: (value) => bottom - scales.y.place(value) * (bottom - top),
     top,
     bottom,
@@ -226,13 +278,13 @@ export function drawChart(chart: Chart): string {
   const height = bottom + BOTTOM;
   const name = escapeHtml(title);
   return [
-    `<svg width="${WIDTH}" height="${height}" viewBox="0 0 ${WIDTH} ${height}" role="img" aria-label="${name}">`,
+    `<svg class="chart" width="${WIDTH}" height="${height}" viewBox="0 0 ${WIDTH} ${height}" role="img" aria-label="${name}">`,
     `<title>${name}</title>`,
     ...legendSvg,
     ...drawnBands.map((band) => drawBand(band, frame)),
     ...axes(chart, scales, frame),
     ...lines.flatMap((line, index) => drawLine(line, index, frame, usable)),
-    ...drawnMarks.map((mark, index) => drawMark(mark, index, frame)),
+    ...drawMarks(placed, frame),
     ...(points.length === 0
       ? [text(WIDTH / 2, (top + bottom) / 2, 'no data', ' text-anchor="middle" class="faint"')]
       : []),

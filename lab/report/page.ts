@@ -39,9 +39,13 @@ table { border-collapse: collapse; width: 100%; margin: .75rem 0; }
 th, td { text-align: left; padding: .3rem .6rem; border-bottom: 1px solid var(--line); vertical-align: top; }
 th { color: var(--faint); font-weight: 500; } td.number { font-variant-numeric: tabular-nums; text-align: right; }
 code, .mono { font: 13px/1.5 ui-monospace, monospace; overflow-wrap: anywhere; }
+.answer { font-size: 1.1rem; } th.number { text-align: right; } .figures { white-space: nowrap; }
+.scroll > .figures { margin: 0; } .figures tbody tr:last-child td { border-bottom: 0; } .scroll + .scroll { margin-top: .75rem; }
+@media (max-width: 40rem) { body { padding: 1rem .75rem 2rem; } .figures { font-size: 13px; }
+  .figures th, .figures td { padding: .3rem .35rem; } }
+svg.chart { width: 100%; min-width: 45rem; height: auto; }
 svg { display: block; } svg text { font: 12px ui-monospace, monospace; fill: var(--ink); }
-svg text.faint { fill: var(--faint); } svg text.mark { fill: var(--bad);
-  stroke: var(--card); stroke-width: 3px; paint-order: stroke; }
+svg text.faint { fill: var(--faint); } svg text.mark { stroke: var(--card); stroke-width: 3px; paint-order: stroke; }
 `;
 
 /** Returns a page. `title` is text, `body` is HTML. */
