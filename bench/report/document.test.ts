@@ -1,118 +1,15 @@
 import { describe, expect, it } from 'vitest';
-import { createHistogram, encodeHistogram, recordMs } from '../load/histogram.ts';
-import type { ClientReport } from '../load/messages.ts';
-import type { Interval } from '../load/recorder.ts';
-import type { Settings } from '../settings.ts';
-import { readParameters } from '../workload/parameters.ts';
-import { type BenchmarkDocument, createDocument } from './document.ts';
-import type { Step } from './merge.ts';
+import {
+  document,
+  FAILURE,
+  interval,
+  report,
+  runResult,
+  SWEEP,
+} from '../../test/support/fixtures/bench-documents.ts';
 import { renderBenchmark } from './page.ts';
-import { RunCollector, type RunResult } from './run-result.ts';
+import { RunCollector } from './run-result.ts';
 import { documentText } from './table.ts';
-
-const HOSTILE = '<script>alert("1")</script>';
-
-function encoded(...values: number[]): string {
-  const histogram = createHistogram();
-  for (const value of values) recordMs(histogram, value);
-  return encodeHistogram(histogram);
-}
-
-function interval(second: number, more: Partial<Interval> = {}): Interval {
-  return {
-    second,
-    succeeded: { READ: encoded(1, 2), UPDATE: encoded(5) },
-    failed: null,
-    failures: [],
-    absent: 0,
-    ...more,
-  };
-}
-
-function report(more: Partial<ClientReport> = {}): ClientReport {
-  const totals = { started: 7, succeeded: 6, failed: 1, abandoned: 0, backlog: 0, late: 0, lastEnd: 2_000 };
-  return {
-    totals,
-    cpuMs: 500,
-    busy: 0.25,
-    elapsedMs: 2_000,
-    rssBytes: 1e8,
-    startDelay: encoded(1),
-    gaps: [],
-    ...more,
-  };
-}
-
-const FAILURE = { kind: 'READ', code: 'NO_QUORUM', outcome: 'not_applied', count: 1 } as const;
-
-function runResult(rate: number | null, clients = 1, busy = 0.25): RunResult {
-  const collector = new RunCollector();
-  for (let client = 0; client < clients; client += 1) {
-    collector.add(interval(0));
-    collector.add(interval(1, { failed: encoded(9), failures: [FAILURE] }));
-  }
-  // At a rate of 3 everything that was due has succeeded; otherwise 6 of 7, which is too few for a knee.
-  const totals = { ...report().totals, started: rate === 3 ? 6 : 7 };
-  const reports = Array.from({ length: clients }, () => report({ busy, totals }));
-  const sample = { server: 'n1', cpuPercent: 50, rssBytes: 2e8, rssAnonBytes: 1e8 };
-  return collector.finish({ rate, measureFrom: 0, durationMs: 2_000, operations: null }, reports, {
-    servers: [0.5, 1.5].map((second) => ({ second, ...sample })),
-    events: [{ event: 'kill', second: 1, detail: HOSTILE }],
-    failover: {
-      ...{
-        node: 'n1',
-        killSecond: 1,
-        led: 4,
-        used: 4,
-        firstSuccessMs: 300,
-        allServedMs: null,
-        leaderBackMs: 350,
-      },
-      ...{ longestGapMs: 310, longestGapPartition: 3 },
-    },
-  });
-}
-
-const SETTINGS: Settings = {
-  ...{ url: null, spawn: {}, workload: readParameters({ table: HOSTILE }).workload, workloadName: 'a' },
-  ...{ mode: 'routed', ack: 'quorum', read: 'linearizable', load: true, processes: 1, runs: 1, warmUpMs: 0 },
-  ...{ durationMs: 2_000, operations: null, rate: null, arrival: 'poisson', inFlightMax: 64 },
-  ...{ requestTimeoutMs: 10_000, drainMs: 0, spin: false, seed: 1, sweep: null, kill: null, servers: [] },
-};
-
-function document(steps: readonly Step[], more: Partial<Settings> = {}): BenchmarkDocument {
-  const cluster = {
-    clusterId: 'c',
-    nodes: 3,
-    partitions: 48,
-    replicationFactor: 3,
-    spawned: true,
-    fileSystem: 'ext4',
-  };
-  return createDocument(
-    {
-      startedAt: new Date(0),
-      cluster: { ...cluster, sampled: ['n1'] },
-      load: { records: 10, elapsedMs: 5 },
-      steps,
-    },
-    { ...SETTINGS, ...more },
-    {
-      version: '1.2.3',
-      machine: { cpu: HOSTILE, cores: 2, memoryBytes: 1e9, kernel: 'Linux 6', node: 'v20.0.0' },
-      commit: { hash: 'abc', changed: true },
-    },
-  );
-}
-
-const SWEEP = {
-  rates: [],
-  from: 1,
-  factor: 2,
-  refinements: 0,
-  achievedMin: 0.95,
-  p99MsMax: Number.POSITIVE_INFINITY,
-};
 
 describe('RunCollector', () => {
   it('adds up what several processes report: histograms, counts, failures, seconds', () => {
@@ -165,7 +62,7 @@ describe('createDocument', () => {
     expect(JSON.parse(JSON.stringify(made))).toEqual(made);
     expect(Object.keys(made)).toEqual([
       ...['format', 'version', 'startedAt', 'machine', 'commit', 'durability', 'options', 'cluster', 'load'],
-      ...['steps', 'sweep', 'warnings'],
+      ...['steps', 'sweep', 'warnings', 'comparison'],
     ]);
     const [step] = made.steps;
     expect(Object.keys(step!)).toEqual(['rate', 'merged', 'spread', 'runs']);
@@ -239,6 +136,24 @@ describe('reports', () => {
       expect(text).toContain('p99.9');
     });
   }
+
+  it('begin with the answer, which tells of a kill that was not over at the end', () => {
+    const first = (name: keyof typeof documents) =>
+      /<\/h1>\n<p class="answer">(.*)</.exec(renderBenchmark(documents[name]))?.[1];
+    expect(first('several runs')).toBe(
+      'Result: 3 operations a second of 50 wanted, with p50 2 ms and p99 5 ms over 2 runs; 2 of 14 failed. ' +
+        'After the kill of n1, not all its partitions were served again before the end.',
+    );
+    expect(first('a sweep')).toContain('Best rate within the limits: 3 operations a second of 3 wanted');
+  });
+
+  it('have one mark for an event of all runs, and one line for a server', () => {
+    const page = renderBenchmark(documents['several runs']);
+    const chart = (title: string) => page.split('<svg').find((svg) => svg.includes(`<title>${title}`))!;
+    expect(chart('Throughput').match(/class="mark"/g)).toHaveLength(1);
+    expect(chart('Memory of the servers').match(/<polyline/g)).toHaveLength(1);
+    expect(page).toContain('<td>50 ops/s</td><td class="number">2</td>');
+  });
 
   it('show the knee', () => {
     expect(renderBenchmark(documents['a sweep'])).toContain('Latency by throughput');

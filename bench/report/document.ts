@@ -11,8 +11,10 @@ import type { Commit, Machine } from '../servers/machine.ts';
 import type { ServerSample } from '../servers/sample.ts';
 import type { Settings } from '../settings.ts';
 import type { Kind } from '../workload/workload.ts';
+import { type Comparison, compare } from './comparison.ts';
 import type { Failover, RunEvent } from './events.ts';
 import { findKnee, type SweepPoint } from './knee.ts';
+import type { Baseline } from './measured.ts';
 import { mergeRuns, type Step, sumCounts } from './merge.ts';
 import {
   type ClientUsage,
@@ -94,6 +96,8 @@ export interface BenchmarkDocument {
   readonly steps: readonly ShownStep[];
   readonly sweep: ShownSweep | null;
   readonly warnings: readonly string[];
+  /** With the benchmark of `--compare-with`; null without one. */
+  readonly comparison: Comparison | null;
 }
 
 /** What a document says besides what was measured. */
@@ -174,8 +178,8 @@ const ACKNOWLEDGED = {
   all: 'synced to the disks of all voters before a write is acknowledged',
 } as const;
 
-/** The settings as they are shown: what is null or infinite was not asked for. */
-function showOptions(settings: Settings): object {
+/** Returns the settings as they are shown: what is null or infinite was not asked for. */
+export function showOptions(settings: Settings): object {
   const { spawn, servers, sweep, url, ...rest } = settings;
   return {
     url,
@@ -187,15 +191,16 @@ function showOptions(settings: Settings): object {
   };
 }
 
-/** Returns the document of an experiment. */
+/** Returns the document of an experiment, compared with `baseline` if there is one. */
 export function createDocument(
   experiment: Experiment,
   settings: Settings,
   circumstances: Circumstances,
+  baseline: Baseline | null = null,
 ): BenchmarkDocument {
   const { cluster, load, startedAt } = experiment;
   const steps = experiment.steps.map(showStep);
-  return {
+  const document: BenchmarkDocument = {
     format: FORMAT,
     version: circumstances.version,
     startedAt: startedAt.toISOString(),
@@ -213,5 +218,7 @@ export function createDocument(
     steps,
     sweep: showSweep(steps, settings),
     warnings: warningsOf(experiment.steps, settings, cluster),
+    comparison: null,
   };
+  return baseline === null ? document : { ...document, comparison: compare(baseline, document) };
 }

@@ -1,30 +1,34 @@
 /**
- * The result of a benchmark as a page: what was measured with what, percentile curves, throughput and p99 over time with the
- * marks of a failover, and the servers' CPU and memory.
+ * The result of a benchmark as a page: its answer first, then what changed since an earlier one, then figures and charts, and
+ * what was measured with. The words are those of answer.ts, the charts those of charts.ts.
  */
-import {
-  type Chart,
-  drawChart,
-  escapeHtml,
-  formatNumber,
-  type Line,
-  type Mark,
-  renderPage,
-} from '#lab/report/index.ts';
+import { type Chart, drawChart, escapeHtml, formatNumber, renderPage } from '#lab/report/index.ts';
 import type { Latency } from '../load/histogram.ts';
-import type { BenchmarkDocument, ShownRun, ShownStep } from './document.ts';
+import { answerText, changeRow, changeText, isBetter } from './answer.ts';
+import { comparedCharts, kneeChart, nameOf, percentileCurves, runCharts } from './charts.ts';
+import { type Comparison, pairSteps } from './comparison.ts';
+import type { BenchmarkDocument, ShownStep } from './document.ts';
+import { paragraph } from './html.ts';
+import type { Baseline, Measured } from './measured.ts';
 
 const MEBIBYTE = 1024 * 1024;
-const TIME = { label: 'seconds since the measured part began', kind: 'linear' } as const;
 
-function htmlTable(rows: readonly (readonly string[])[], head: readonly string[] = []): string {
-  const cells = (row: readonly string[]) =>
-    row.map((cell, at) => `<td${at === 0 ? '' : ' class="number"'}>${escapeHtml(cell)}</td>`).join('');
-  const header =
-    head.length === 0
-      ? ''
-      : `<thead><tr>${head.map((cell) => `<th>${escapeHtml(cell)}</th>`).join('')}</tr></thead>`;
-  return `<table>${header}<tbody>\n${rows.map((row) => `<tr>${cells(row)}</tr>`).join('\n')}\n</tbody></table>`;
+/** `classOf` names the classes of a cell; without it, all columns but the first are numbers. */
+function htmlTable(
+  rows: readonly (readonly string[])[],
+  head: readonly string[],
+  classOf = (column: number, _row?: number): string => (column === 0 ? '' : 'number'),
+): string {
+  const line = (tag: string, cells: readonly string[], row?: number) => {
+    const shown = cells.map((cell, column) => {
+      const names = classOf(column, row);
+      return `<${tag}${names === '' ? '' : ` class="${names}"`}>${escapeHtml(cell)}</${tag}>`;
+    });
+    return `<tr>${shown.join('')}</tr>`;
+  };
+  const body = rows.map((cells, row) => line('td', cells, row)).join('\n');
+  const table = `<table class="figures"><thead>${line('th', head)}</thead><tbody>\n${body}\n</tbody></table>`;
+  return `<div class="scroll">${table}</div>`;
 }
 
 function figure(chart: Chart): string {
@@ -34,124 +38,6 @@ function figure(chart: Chart): string {
 function latencyRow(name: string, latency: Latency): string[] {
   const { count, mean, p50, p90, p99, p999, p9999, max } = latency;
   return [name, ...[count, mean, p50, p90, p99, p999, p9999, max].map(formatNumber)];
-}
-
-function nameOf(step: ShownStep, text: string): string {
-  return step.rate === null ? text : `${text}, ${formatNumber(step.rate)} ops/s`;
-}
-
-function percentileCurves(steps: readonly ShownStep[]): Chart {
-  const [only] = steps;
-  const lines: Line[] =
-    steps.length === 1 && only !== undefined
-      ? Object.entries(only.merged.byKind).map(([kind, { curve }]) => ({ name: kind, points: curve }))
-      : steps.map((step) => ({ name: nameOf(step, 'all'), points: step.merged.latency.curve }));
-  return {
-    title: 'Latency by percentile',
-    x: { label: 'percentile', kind: 'percentile', format: (value) => `${value}` },
-    y: { label: 'ms', kind: 'log' },
-    lines,
-  };
-}
-
-/** Marks of all runs: they are on one axis of time. */
-function marksOf(runs: readonly ShownRun[]): Mark[] {
-  const named = (run: number, event: string) => (runs.length === 1 ? event : `${event} (run ${run + 1})`);
-  return runs.flatMap(({ events }, run) =>
-    events.map(({ event, second }) => ({ x: second, label: named(run, event) })),
-  );
-}
-
-function overTime(
-  title: string,
-  label: string,
-  kind: 'linear' | 'log',
-  runs: readonly ShownRun[],
-  lines: (run: ShownRun, name: string) => readonly Line[],
-): Chart {
-  return {
-    title,
-    x: TIME,
-    y: { label, kind },
-    lines: runs.flatMap((run, at) => {
-      const own = lines(run, runs.length === 1 ? '' : `run ${at + 1} `);
-      // What is solid and dashed of one run or server has one colour.
-      const colours = own.filter(({ dashed }) => !dashed).length;
-      return own.map((line, index) => ({ ...line, colour: at * colours + (index % Math.max(1, colours)) }));
-    }),
-    marks: marksOf(runs),
-  };
-}
-
-/** Whole seconds of the measured part: what ends later comes from fewer and fewer operations. */
-function inTime({ series, elapsedSeconds }: ShownRun): ShownRun['series'] {
-  return series.filter(({ second }) => second + 1 <= Math.max(1, Math.ceil(elapsedSeconds)));
-}
-
-function runCharts(step: ShownStep): Chart[] {
-  const { runs } = step;
-  const perServer = (
-    run: ShownRun,
-    prefix: string,
-    of: (sample: ShownRun['servers'][number]) => number,
-  ): Line[] =>
-    [...new Set(run.servers.map(({ server }) => server))].sort().map((server) => ({
-      name: `${prefix}${server}`,
-      points: run.servers
-        .filter((sample) => sample.server === server)
-        .map((sample) => [sample.second, of(sample)] as const),
-    }));
-  return [
-    overTime(nameOf(step, 'Throughput'), 'operations per second', 'linear', runs, (run, name) => [
-      { name: `${name}succeeded`, points: inTime(run).map((point) => [point.second + 0.5, point.succeeded]) },
-      ...(run.counts.failed === 0
-        ? []
-        : [
-            {
-              name: `${name}failed`,
-              dashed: true,
-              points: inTime(run).map(({ second, failed }) => [second + 0.5, failed] as const),
-            },
-          ]),
-    ]),
-    overTime(nameOf(step, 'Latency'), 'ms', 'log', runs, (run, name) => [
-      { name: `${name}p50`, dashed: true, points: inTime(run).map(({ second, p50 }) => [second + 0.5, p50]) },
-      { name: `${name}p99`, points: inTime(run).map(({ second, p99 }) => [second + 0.5, p99]) },
-    ]),
-    overTime(nameOf(step, 'CPU of the servers'), '% of one core', 'linear', runs, (run, name) =>
-      perServer(run, name, ({ cpuPercent }) => cpuPercent),
-    ),
-    overTime(nameOf(step, 'Memory of the servers'), 'MiB', 'linear', runs, (run, name) => [
-      ...perServer(run, `${name}RSS `, ({ rssBytes }) => rssBytes / MEBIBYTE),
-      ...perServer(run, `${name}RssAnon `, ({ rssAnonBytes }) => (rssAnonBytes ?? Number.NaN) / MEBIBYTE).map(
-        (line) => ({ ...line, dashed: true }),
-      ),
-    ]),
-  ];
-}
-
-function kneeChart({ steps, sweep }: BenchmarkDocument): string[] {
-  if (sweep === null) return [];
-  const curve = (name: string, of: (latency: Latency) => number): Line => ({
-    name,
-    dots: true,
-    points: [...steps]
-      .sort((a, b) => (a.rate ?? 0) - (b.rate ?? 0))
-      .map(({ merged }) => [merged.throughput, of(merged.latency)] as const),
-  });
-  return [
-    figure({
-      title: 'Latency by throughput',
-      x: { label: 'achieved operations per second', kind: 'linear' },
-      y: { label: 'ms', kind: 'log' },
-      lines: [
-        curve('p50', ({ p50 }) => p50),
-        curve('p99', ({ p99 }) => p99),
-        curve('p99.9', ({ p999 }) => p999),
-      ],
-      marks: sweep.knee === null ? [] : [{ x: sweep.knee.achieved, label: 'knee' }],
-    }),
-  ];
 }
 
 function latencies(steps: readonly ShownStep[]): string {
@@ -165,7 +51,7 @@ function latencies(steps: readonly ShownStep[]): string {
     return [...kinds, latencyRow(nameOf(step, 'all'), merged.latency), ...failed];
   });
   const head = ['ms', 'count', 'mean', 'p50', 'p90', 'p99', 'p99.9', 'p99.99', 'max'];
-  return `<div class="scroll">${htmlTable(rows, head)}</div>`;
+  return htmlTable(rows, head);
 }
 
 function summary(steps: readonly ShownStep[]): string {
@@ -175,14 +61,18 @@ function summary(steps: readonly ShownStep[]): string {
     const spread = `${formatNumber(median)} (${formatNumber(min)} to ${formatNumber(max)})`;
     const figures = [counts.started, counts.succeeded, counts.failed, counts.backlog, counts.abandoned];
     return [
-      nameOf(step, 'runs: ') + step.runs.length,
+      step.rate === null ? 'closed loop' : `${formatNumber(step.rate)} ops/s`,
+      `${step.runs.length}`,
       formatNumber(throughput),
       spread,
       ...figures.map(formatNumber),
     ];
   });
-  const head = ['', 'ops/s', 'median (min to max)', 'started', 'succeeded', 'failed', 'backlog', 'abandoned'];
-  return `<div class="scroll">${htmlTable(rows, head)}</div>`;
+  const head = [
+    ...['load', 'runs', 'ops/s', 'median (min to max)'],
+    ...['started', 'succeeded', 'failed', 'backlog', 'abandoned'],
+  ];
+  return htmlTable(rows, head);
 }
 
 function failures(steps: readonly ShownStep[]): string[] {
@@ -215,7 +105,12 @@ function eventsOf(steps: readonly ShownStep[]): string[] {
           ]),
     ]),
   );
-  return rows.length === 0 ? [] : ['<h2>Events</h2>', htmlTable(rows)];
+  return rows.length === 0
+    ? []
+    : [
+        '<h2>Events</h2>',
+        htmlTable(rows, ['event', 'detail', 'time'], (column) => (column === 2 ? 'number' : '')),
+      ];
 }
 
 function circumstances(document: BenchmarkDocument): string {
@@ -253,18 +148,51 @@ function circumstances(document: BenchmarkDocument): string {
   return `<h2>Measured with</h2>\n<table><tbody>\n${cells.join('\n')}\n</tbody></table>`;
 }
 
-/** Returns a document as a page. */
-export function renderBenchmark(document: BenchmarkDocument): string {
-  const { steps, warnings, sweep } = document;
+function originOf({ version, commit, startedAt }: Measured): string {
+  const made =
+    commit === null ? '' : ` (${commit.hash.slice(0, 12)}${commit.changed ? ', with changes' : ''})`;
+  return `Ringkeep ${version}${made}, ${startedAt.replace(/T(\d\d:\d\d).*Z$/, ' $1 UTC')}`;
+}
+
+function compared(now: BenchmarkDocument, { changes }: Comparison, { measured: before }: Baseline): string[] {
+  const steps = pairSteps(before, now);
+  const classOf = (column: number, row?: number) => {
+    if (column < 3 || row === undefined) return column === 0 || column === 4 ? '' : 'number';
+    const better = isBetter(changes[row]!);
+    const colour = better === null ? 'faint' : better ? 'ok' : 'illegal';
+    return column === 3 ? `number ${colour}` : colour;
+  };
+  const head = ['', 'before', 'now', 'change', ''];
+  const origins = `${nameOf(steps.before, 'Before')}: ${originOf(before)}. ${nameOf(steps.now, 'Now')}: ${originOf(now)}.`;
+  const isSingle = steps.before.runs.length === 1 || steps.now.runs.length === 1;
+  const trust = isSingle
+    ? 'A single run does not show how much of a change is chance: give both --runs 3.'
+    : 'Where the ranges of the runs overlap, a change may be chance.';
+  return [
+    '<h2>What changed</h2>',
+    paragraph('faint', `${origins} ${trust}`),
+    htmlTable(changes.map(changeRow), head, classOf),
+    ...comparedCharts({ before, now }, steps).map(figure),
+  ];
+}
+
+/** Returns a document as a page; `baseline` is the one that it was compared with. */
+export function renderBenchmark(document: BenchmarkDocument, baseline: Baseline | null = null): string {
+  const { steps, warnings, sweep, comparison } = document;
   // Of a sweep, the rates themselves are the picture; a chart over time for each would hide it.
   const shown = sweep === null ? steps : steps.filter(({ rate }) => rate === sweep.knee?.rate);
+  const answers = [answerText(document), ...(comparison === null ? [] : [changeText(comparison)])];
   const body = [
     '<h1>Ringkeep benchmark</h1>',
-    ...warnings.map((text) => `<p class="unknown">${escapeHtml(text)}</p>`),
+    ...answers.map((text) => `<p class="answer">${escapeHtml(text)}</p>`),
+    ...(comparison?.warnings ?? []).map((text) => paragraph('illegal', `Warning: ${text}`)),
+    ...warnings.map((text) => paragraph('unknown', `Note: ${text}`)),
+    ...(comparison === null || baseline === null ? [] : compared(document, comparison, baseline)),
+    `<h2>${comparison === null ? 'Figures' : 'This benchmark alone'}</h2>`,
     summary(steps),
-    ...kneeChart(document),
-    figure(percentileCurves(steps)),
     latencies(steps),
+    ...(sweep === null ? [] : [figure(kneeChart(document))]),
+    figure(percentileCurves(steps)),
     ...shown.flatMap((step) => runCharts(step).map(figure)),
     ...eventsOf(steps),
     ...failures(steps),

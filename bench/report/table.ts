@@ -2,6 +2,7 @@
  * The result of a benchmark as text.
  */
 import type { Latency } from '../load/histogram.ts';
+import { changeText } from './answer.ts';
 import type { BenchmarkDocument, ShownRun, ShownStep } from './document.ts';
 
 /** Returns rows as a table: the first column to the left, the others to the right. */
@@ -157,7 +158,7 @@ function sweepText({ steps, sweep }: BenchmarkDocument): string[] {
 
 /** Returns a document as lines for people. */
 export function documentText(document: BenchmarkDocument): string {
-  const { steps, sweep, warnings, machine, cluster, durability } = document;
+  const { steps, sweep, warnings, machine, cluster, durability, comparison } = document;
   const head = [
     `${machine.cpu}, ${machine.cores} cores; ${cluster.nodes} nodes, ${cluster.partitions} partitions, replication factor ${cluster.replicationFactor}`,
     `acknowledgement ${durability.ack}: ${durability.description}`,
@@ -169,5 +170,8 @@ export function documentText(document: BenchmarkDocument): string {
     ...body,
     ...(warnings.length === 0 ? [] : ['']),
     ...warnings.map((text) => `note: ${text}`),
+    ...(comparison === null
+      ? []
+      : ['', changeText(comparison), ...comparison.warnings.map((text) => `warning: ${text}`)]),
   ].join('\n');
 }

@@ -1,0 +1,109 @@
+/**
+ * What a benchmark found, in words: the sentences that its page begins with, and the changes since an earlier one as a line and
+ * as the rows of a table. All of it is text, not HTML.
+ */
+import { formatNumber } from '#lab/report/index.ts';
+import type { Change, Comparison } from './comparison.ts';
+import type { BenchmarkDocument, ShownStep } from './document.ts';
+import { spreadOf } from './spread.ts';
+
+/** Two runs of the same code differ by this much on any machine. */
+const CHANGE_MIN = 0.05;
+
+const FIGURES: Readonly<Record<Change['name'], readonly [label: string, unit: string]>> = {
+  knee: ['knee', 'ops/s'],
+  throughput: ['throughput', 'ops/s'],
+  p50: ['p50', 'ms'],
+  p90: ['p90', 'ms'],
+  p99: ['p99', 'ms'],
+  p999: ['p99.9', 'ms'],
+  max: ['max', 'ms'],
+  failedPercent: ['failed', '%'],
+  longestGap: ['longest gap', 'ms'],
+};
+
+/** Returns the lowest and the highest of at least one number, or one of them if they read the same. */
+export function rangeText(values: readonly number[], show = formatNumber): string {
+  const { min, max } = spreadOf(values);
+  return show(min) === show(max) ? show(min) : `${show(min)} to ${show(max)}`;
+}
+
+function stepWords({ rate, merged, runs }: ShownStep): string {
+  const { throughput, latency, counts } = merged;
+  const started = formatNumber(counts.started);
+  if (latency.count === 0) return `none of ${started} operations succeeded`;
+  const load = rate === null ? 'in a closed loop' : `of ${formatNumber(rate)} wanted`;
+  const over = runs.length > 1 ? ` over ${runs.length} runs` : '';
+  const failed = counts.failed === 0 ? 'none' : `${formatNumber(counts.failed)} of ${started}`;
+  const lost = counts.abandoned === 0 ? '' : `, and ${formatNumber(counts.abandoned)} never started`;
+  const times = `p50 ${formatNumber(latency.p50)} ms and p99 ${formatNumber(latency.p99)} ms`;
+  return `${formatNumber(throughput)} operations a second ${load}, with ${times}${over}; ${failed} failed${lost}`;
+}
+
+function killWords({ runs }: ShownStep): string[] {
+  const failovers = runs.flatMap(({ failover }) => failover ?? []);
+  if (failovers.length === 0) return [];
+  const nodes = [...new Set(failovers.map(({ node }) => node))];
+  const kill = `the kill of ${nodes.length === 1 ? nodes[0] : 'a node'}`;
+  const felt = failovers.filter(({ used }) => used > 0);
+  if (felt.length === 0) return [`No partition in use lost its leader by ${kill}.`];
+  const served = felt.flatMap(({ allServedMs }) => allServedMs ?? []);
+  if (served.length === 0) return [`After ${kill}, not all its partitions were served again before the end.`];
+  const open = felt.length - served.length;
+  const but = open === 0 ? '' : `, but in ${open} of ${runs.length} runs not before the end`;
+  return [`After ${kill}, all its partitions were served again in ${rangeText(served)} ms${but}.`];
+}
+
+/** Returns the result of a benchmark in a sentence or two. */
+export function answerText({ steps, sweep }: BenchmarkDocument): string {
+  const knee = steps.find(({ rate }) => rate === sweep?.knee?.rate);
+  const step = knee ?? steps[0]!;
+  const ofSweep =
+    knee === undefined ? 'Even the first rate was beyond the limits' : 'Best rate within the limits';
+  return [`${sweep === null ? 'Result' : ofSweep}: ${stepWords(step)}.`, ...killWords(step)].join(' ');
+}
+
+function figureText(name: Change['name'], value: number | null): string {
+  return value === null ? 'none' : `${formatNumber(value)} ${FIGURES[name][1]}`;
+}
+
+function ratioText({ before, now, ratio }: Change): string {
+  if (before !== null && before === now) return 'same';
+  if (ratio === null) return '–';
+  if (ratio >= 2) return `${formatNumber(Math.round(ratio * 10) / 10)} times`;
+  const percent = (ratio - 1) * 100;
+  const size = Math.abs(percent).toFixed(Math.abs(percent) < 10 || percent < -99 ? 1 : 0);
+  return size === '0.0' ? 'same' : `${percent > 0 ? '+' : '-'}${size} %`;
+}
+
+/** Returns whether a change is for the better; null if it is too small to tell, or the runs differ as much. */
+export function isBetter({ name, before, now, ratio, withinSpread }: Change): boolean | null {
+  if (before === null || now === null || before === now || withinSpread) return null;
+  if (ratio !== null && Math.abs(ratio - 1) < CHANGE_MIN) return null;
+  return now > before === (name === 'knee' || name === 'throughput');
+}
+
+/** Returns the cells of a change: figure, before, now, change, and what to make of it. */
+export function changeRow(change: Change): string[] {
+  const { name, before, now, withinSpread } = change;
+  const better = isBetter(change);
+  const verdict = better === null ? (withinSpread ? 'runs overlap' : '') : better ? 'better' : 'worse';
+  return [FIGURES[name][0], figureText(name, before), figureText(name, now), ratioText(change), verdict];
+}
+
+/** Returns the main changes as one line. */
+export function changeText({ file, rates, changes }: Comparison): string {
+  const areSweeps = changes.some(({ name }) => name === 'knee');
+  const told = changes.filter(({ name, before, now }) => {
+    if (name === 'failedPercent') return Boolean(before || now);
+    return [areSweeps ? 'knee' : 'throughput', 'p50', 'p99', 'longestGap'].includes(name);
+  });
+  const at = areSweeps && rates.before === rates.now ? ` at ${formatNumber(rates.now ?? 0)} ops/s` : '';
+  const parts = told.map((change) => {
+    const [label, before, now, ratio] = changeRow(change);
+    const remarks = [...(ratio === '–' ? [] : [ratio]), ...(change.withinSpread ? ['runs overlap'] : [])];
+    const remark = remarks.length === 0 ? '' : ` (${remarks.join(', ')})`;
+    return `${label}${change.name === 'knee' ? '' : at} from ${before} to ${now}${remark}`;
+  });
+  return `Compared with ${file}: ${parts.join(', ')}.`;
+}

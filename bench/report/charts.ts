@@ -1,0 +1,215 @@
+/**
+ * The charts of a benchmark's page: of one benchmark, and of two over each other. Repeated runs share their marks, and the
+ * lines of their servers, so that a chart stays readable however many there are.
+ */
+import { type Chart, formatNumber, LINE_COLOURS, type Line, type Mark } from '#lab/report/index.ts';
+import type { ServerSample } from '../servers/sample.ts';
+import { rangeText } from './answer.ts';
+import type { Pair } from './comparison.ts';
+import type { ShownRun, ShownStep } from './document.ts';
+import { percentileChart } from './html.ts';
+import { kneeStep, type Measured, type MeasuredRun, type MeasuredStep } from './measured.ts';
+import { spreadOf } from './spread.ts';
+
+const MEBIBYTE = 1024 * 1024;
+const TIME = { label: 'seconds since the measured part began', kind: 'linear' } as const;
+const RATE = { label: 'operations per second', kind: 'linear' } as const;
+const LATENCY = { label: 'ms', kind: 'log' } as const;
+/** Samples come every second; a server without one for longer than this was down. */
+const SAMPLE_GAP_SECONDS = 2.5;
+/** Kills of two benchmarks that are closer than this are one mark. */
+const SAME_SECONDS = 0.1;
+/** The dashes tell them apart without colour, too. */
+const SIDES = [
+  { side: 'before', style: { colour: 1, dashed: true } },
+  { side: 'now', style: { colour: 0 } },
+] as const;
+
+/** Returns a name with the rate of its step, if that has one. */
+export function nameOf({ rate }: MeasuredStep, text: string): string {
+  return rate === null ? text : `${text} at ${formatNumber(rate)} ops/s`;
+}
+
+/** Returns the latencies of one rate by kind of operation, or those of several by rate. */
+export function percentileCurves(steps: readonly ShownStep[]): Chart {
+  return percentileChart(
+    steps.length === 1
+      ? Object.entries(steps[0]!.merged.byKind).map(([kind, { curve }]) => ({ name: kind, points: curve }))
+      : steps.map((step) => ({ name: nameOf(step, 'all'), points: step.merged.latency.curve })),
+  );
+}
+
+function addTo<Key, Value>(groups: Map<Key, Value[]>, key: Key, value: Value): void {
+  const group = groups.get(key);
+  if (group === undefined) groups.set(key, [value]);
+  else group.push(value);
+}
+
+/** One mark for the same event of all runs, at its earliest; the label has the range. */
+function marksOf(runs: readonly MeasuredRun[], only?: string): Mark[] {
+  const groups = new Map<string, { event: string; second: number }[]>();
+  for (const { events } of runs) {
+    const seen = new Map<string, number>();
+    for (const one of events.filter(({ event }) => event === (only ?? event))) {
+      seen.set(one.event, (seen.get(one.event) ?? 0) + 1);
+      addTo(groups, `${one.event} ${seen.get(one.event)}`, one);
+    }
+  }
+  return [...groups.values()].map((group) => {
+    const seconds = group.map(({ second }) => second);
+    const when = rangeText(seconds, (second) => second.toFixed(1));
+    const some = group.length < runs.length ? ` in ${group.length} of ${runs.length} runs` : '';
+    return { x: spreadOf(seconds).min, label: `${group[0]!.event} ${when} s${some}` };
+  });
+}
+
+/** Whole seconds of the measured part: a broken one would look like a dip, and what ends later comes from ever fewer. */
+function overTime<Point extends { readonly second: number }>(
+  run: { readonly elapsedSeconds: number; readonly series: readonly Point[] },
+  of: (point: Point) => number,
+): Line['points'] {
+  return run.series
+    .filter(({ second }) => second + 1 <= Math.max(1, run.elapsedSeconds))
+    .map((point) => [point.second + 0.5, of(point)]);
+}
+
+function mean(values: readonly number[]): number {
+  return values.reduce((sum, value) => sum + value, 0) / values.length;
+}
+
+/** One point a second, of all samples in it. */
+function sampleLine(
+  name: string,
+  samples: readonly ServerSample[],
+  of: (sample: ServerSample) => number | null,
+  merge: (values: number[]) => number,
+): Line {
+  const seconds = new Map<number, ServerSample[]>();
+  for (const sample of samples) if (of(sample) !== null) addTo(seconds, Math.round(sample.second), sample);
+  const points = [...seconds.values()]
+    .map((group) => [mean(group.map(({ second }) => second)), merge(group.map((one) => of(one)!))] as const)
+    .sort(([a], [b]) => a - b);
+  const isAfterGap = (at: number) => at > 0 && points[at]![0] - points[at - 1]![0] > SAMPLE_GAP_SECONDS;
+  return {
+    name,
+    points: points.flatMap((point, at) => (isAfterGap(at) ? [[0, Number.NaN], point] : [point])),
+  };
+}
+
+/** A line for each server while there are colours for them; beyond that, the highest, the median and the lowest. */
+function serverLines(runs: readonly ShownRun[], of: (sample: ServerSample) => number | null): Line[] {
+  const samples = runs.flatMap(({ servers }) => servers);
+  const names = [...new Set(samples.map(({ server }) => server))].sort();
+  if (names.length > LINE_COLOURS) {
+    return (['max', 'median', 'min'] as const).map((which) =>
+      sampleLine(`${which} of ${names.length} servers`, samples, of, (values) => spreadOf(values)[which]),
+    );
+  }
+  const own = (name: string) => samples.filter(({ server }) => server === name);
+  return names.map((name) => sampleLine(name, own(name), of, mean));
+}
+
+/** Returns the charts over time of one rate: throughput, latency, and what was sampled of the servers. */
+export function runCharts(step: ShownStep): Chart[] {
+  const { runs } = step;
+  const marks = marksOf(runs);
+  const perRun = (name: string, of: (point: ShownRun['series'][number]) => number, dashed = false) =>
+    runs.map((run, at) => ({
+      // With more runs than colours, no legend could tell them apart.
+      ...(runs.length > 1 && runs.length <= LINE_COLOURS
+        ? { name: `run ${at + 1} ${name}`, colour: at }
+        : { name, colour: dashed ? 1 : 0 }),
+      dashed,
+      points: overTime(run, of),
+    }));
+  const failed = step.merged.counts.failed === 0 ? [] : perRun('failed', (point) => point.failed, true);
+  const throughput = [...perRun('succeeded', ({ succeeded }) => succeeded), ...failed];
+  const latency = [...perRun('p99', ({ p99 }) => p99), ...perRun('p50', ({ p50 }) => p50, true)];
+  const ofServers = (title: string, label: string, of: (sample: ServerSample) => number | null): Chart => ({
+    title: runs.length > 1 ? `${title}, over ${runs.length} runs` : title,
+    ...{ x: TIME, y: { label, kind: 'linear' }, lines: serverLines(runs, of), marks: marksOf(runs, 'kill') },
+  });
+  const servers = [
+    ofServers('CPU of the servers', '% of one core', ({ cpuPercent }) => cpuPercent),
+    ofServers('Memory of the servers (RSS)', 'MiB', ({ rssBytes }) => rssBytes / MEBIBYTE),
+    ofServers('Memory without mapped files (RssAnon)', 'MiB', ({ rssAnonBytes }) =>
+      rssAnonBytes === null ? null : rssAnonBytes / MEBIBYTE,
+    ),
+  ];
+  return [
+    { title: nameOf(step, 'Throughput'), x: TIME, y: RATE, lines: throughput, marks },
+    { title: nameOf(step, 'Latency'), x: TIME, y: LATENCY, lines: latency, marks },
+    ...servers.filter(({ lines }) => lines.some(({ points }) => points.length > 0)),
+  ];
+}
+
+function sweepLine(name: string, { steps }: Measured, percentile: 'p50' | 'p99' | 'p999'): Line {
+  const rising = [...steps].sort((a, b) => (a.rate ?? 0) - (b.rate ?? 0));
+  return {
+    name,
+    dots: true,
+    points: rising.map(({ merged }) => [merged.throughput, merged.latency[percentile]]),
+  };
+}
+
+function kneeMarks(measured: Measured, label: string): Mark[] {
+  const knee = kneeStep(measured);
+  return knee === undefined ? [] : [{ x: knee.merged.throughput, label }];
+}
+
+function sweepChart(title: string, lines: readonly Line[], marks: readonly Mark[]): Chart {
+  return { title, x: { label: 'achieved operations per second', kind: 'linear' }, y: LATENCY, lines, marks };
+}
+
+/** Returns the latencies of a sweep by its throughput. */
+export function kneeChart(sweep: Measured): Chart {
+  const lines = [
+    sweepLine('p50', sweep, 'p50'),
+    sweepLine('p99', sweep, 'p99'),
+    sweepLine('p99.9', sweep, 'p999'),
+  ];
+  return sweepChart('Latency by throughput', lines, kneeMarks(sweep, 'knee'));
+}
+
+/** Only the kill and its end: all events of two benchmarks would be more labels than anybody reads. */
+function comparedMarks(steps: Pair<MeasuredStep>): Mark[] {
+  const [before, now] = SIDES.map(({ side }) => marksOf(steps[side].runs, 'kill')[0]);
+  const isOneKill = before !== undefined && now !== undefined && Math.abs(before.x - now.x) < SAME_SECONDS;
+  const own = SIDES.flatMap(({ side, style: { colour } }) =>
+    [...(isOneKill ? [] : ['kill']), 'all served']
+      .flatMap((event) => marksOf(steps[side].runs, event))
+      .map(({ x, label }) => ({ x, label: `${side}: ${label}`, colour })),
+  );
+  return isOneKill ? [now, ...own] : own;
+}
+
+/** Returns the charts that have two benchmarks over each other; `steps` are the ones that are compared. */
+export function comparedCharts(both: Pair<Measured>, steps: Pair<MeasuredStep>): Chart[] {
+  const name = (side: 'before' | 'now') => {
+    const { length } = steps[side].runs;
+    return `${nameOf(steps[side], side)}${length > 1 ? `, ${length} runs` : ''}`;
+  };
+  const lines = (of: (step: MeasuredStep) => Line['points'][]) =>
+    SIDES.flatMap(({ side, style }) =>
+      of(steps[side]).map((points) => ({ name: name(side), ...style, points })),
+    );
+  const perRun = (field: 'succeeded' | 'p99') =>
+    lines(({ runs }) => runs.map((run) => overTime(run, (point) => point[field])));
+  const sweeps = sweepChart(
+    'p99 by throughput, before and now',
+    SIDES.map(({ side, style }) => ({ ...sweepLine(side, both[side], 'p99'), ...style })),
+    SIDES.flatMap(({ side, style: { colour } }) =>
+      kneeMarks(both[side], `${side}: knee`).map((mark) => ({ ...mark, colour })),
+    ),
+  );
+  const marks = comparedMarks(steps);
+  return [
+    ...(both.before.sweep === null && both.now.sweep === null ? [] : [sweeps]),
+    percentileChart(
+      lines(({ merged }) => [merged.latency.curve]),
+      'Latency by percentile, before and now',
+    ),
+    { title: 'Throughput over time, before and now', x: TIME, y: RATE, lines: perRun('succeeded'), marks },
+    { title: 'p99 over time, before and now', x: TIME, y: LATENCY, lines: perRun('p99'), marks },
+  ];
+}

@@ -1,0 +1,100 @@
+/**
+ * What was different between two benchmarks besides the code: the load, the settings, the cluster, the machine. Settings have
+ * the names by which the command line takes them, so that the reader knows what to type.
+ */
+import { formatNumber } from '#lab/report/index.ts';
+import { type Measured, printable } from './measured.ts';
+
+/** They do not change what is measured, or the facts of the cluster and the compared rates say it better. */
+const IGNORED = new Set(['url', 'spawn', 'servers', 'runs', 'seed', 'rate']);
+
+/** Other settings are named by their field, in lower case, which is also YCSB's name. */
+const NAMES: Readonly<Record<string, string>> = {
+  ...{ workloadName: '--workload', mode: '--mode', ack: '--ack', read: '--read', arrival: '--arrival' },
+  ...{ processes: '--processes', spin: '--spin', kill: '--kill', sweep: '--sweep' },
+  ...{ durationMs: '--maxexecutiontime', operations: '--operationcount', inFlightMax: '--threadcount' },
+  ...{ warmUpMs: '--warmup', requestTimeoutMs: '--timeout', drainMs: '--drain' },
+  ...{ recordCount: '--recordcount', requestDistribution: '--requestdistribution' },
+  ...{ hotspotRequestFraction: 'hotspotopnfraction', load: 'loading of records' },
+};
+
+function fieldsOf(value: unknown): Readonly<Record<string, unknown>> {
+  return typeof value === 'object' && value !== null ? { ...value } : {};
+}
+
+function valueText(value: unknown): string {
+  if (value === null || value === undefined) return 'none';
+  if (typeof value === 'boolean') return value ? 'on' : 'off';
+  return printable(typeof value === 'string' ? value : JSON.stringify(value));
+}
+
+function settingText(name: string, value: unknown): string {
+  if (value === null) return 'none';
+  const { who, second, p99MsMax } = fieldsOf(value);
+  if (name === 'kill') return `${valueText(who)}@${valueText(second)}s`;
+  if (name === 'sweep') return typeof p99MsMax === 'number' ? `up to a p99 of ${p99MsMax} ms` : 'on';
+  return name.endsWith('Ms') && typeof value === 'number' ? `${value / 1_000} s` : valueText(value);
+}
+
+function settingsOf(options: object): Map<string, string> {
+  const { workload, ...rest } = fieldsOf(options);
+  const { proportions, ...parameters } = fieldsOf(workload);
+  const shares = Object.entries(fieldsOf(proportions)).map(
+    ([kind, share]) => [`${kind.replaceAll('-', '')}proportion`, share] as const,
+  );
+  const all = [...Object.entries(rest), ...shares, ...Object.entries(parameters)];
+  return new Map(
+    all.filter(([name]) => !IGNORED.has(name)).map(([name, value]) => [name, settingText(name, value)]),
+  );
+}
+
+function sentence(what: string, parts: readonly string[]): string[] {
+  return parts.length === 0 ? [] : [`${what}: ${parts.join('; ')}`];
+}
+
+/** Returns a warning if the `options` of two documents differ; those that only one of them knows do not count. */
+export function settingDifferences(before: object, now: object): string[] {
+  const earlier = settingsOf(before);
+  const parts = [...settingsOf(now)]
+    .filter(([name, text]) => (earlier.get(name) ?? text) !== text)
+    .map(([name, text]) => `${NAMES[name] ?? name.toLowerCase()} was ${earlier.get(name)}, is ${text}`);
+  return sentence('the settings differ', parts);
+}
+
+/** Returns a warning if two rates differ; null is a closed loop. */
+export function loadDifferences(before: number | null, now: number | null): string[] {
+  const load = (rate: number | null) => (rate === null ? 'a closed loop' : `${formatNumber(rate)} ops/s`);
+  if (before === now) return [];
+  return [`the loads differ, and latencies depend on the load: it was ${load(before)}, is ${load(now)}`];
+}
+
+function factDifferences<T extends object>(
+  before: T,
+  now: T,
+  names: { [Name in keyof T]?: string },
+): string[] {
+  return (Object.keys(names) as (keyof T)[])
+    .filter((name) => before[name] !== now[name])
+    .map((name) => `${names[name]} was ${valueText(before[name])}, is ${valueText(now[name])}`);
+}
+
+/** Returns the warnings of a comparison at `rates`. */
+export function differencesOf(
+  before: Measured,
+  now: Measured,
+  rates: { readonly before: number | null; readonly now: number | null },
+): string[] {
+  const cluster = factDifferences(before.cluster, now.cluster, {
+    ...{ nodes: 'the number of nodes', partitions: 'the number of partitions', spawned: '--spawn' },
+    ...{ replicationFactor: 'the replication factor', fileSystem: 'the file system' },
+  });
+  const machine = factDifferences(before.machine, now.machine, {
+    ...{ cpu: 'the CPU', cores: 'the number of cores', node: 'Node.js' },
+  });
+  return [
+    ...loadDifferences(rates.before, rates.now),
+    ...settingDifferences(before.options, now.options),
+    ...sentence('the clusters differ', cluster),
+    ...sentence('the machines differ', machine),
+  ];
+}

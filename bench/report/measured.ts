@@ -1,0 +1,61 @@
+/**
+ * The part of a benchmark's document that a comparison needs, and so all that is asked of a file. Every document of format 1
+ * has it; a field that is added to documents later must be optional here.
+ */
+import type { ClusterFacts } from '../experiment.ts';
+import type { Latency } from '../load/histogram.ts';
+import type { Commit, Machine } from '../servers/machine.ts';
+import type { SeriesPoint } from './run-result.ts';
+import type { Spread } from './spread.ts';
+
+type Percentile = 'p50' | 'p90' | 'p99' | 'p999' | 'max';
+
+export interface MeasuredRun {
+  readonly elapsedSeconds: number;
+  readonly series: readonly Pick<SeriesPoint, 'second' | 'succeeded' | 'p99'>[];
+  readonly events: readonly { readonly event: string; readonly second: number }[];
+  readonly failover: { readonly longestGapMs: number } | null;
+}
+
+export interface MeasuredStep {
+  readonly rate: number | null;
+  readonly merged: {
+    readonly throughput: number;
+    readonly counts: { readonly started: number; readonly failed: number };
+    readonly latency: Pick<Latency, 'count' | Percentile> & {
+      readonly curve: readonly (readonly [number, number])[];
+    };
+  };
+  readonly spread: Readonly<Record<'throughput' | Percentile, Spread>>;
+  /** At least one. */
+  readonly runs: readonly MeasuredRun[];
+}
+
+export interface Measured {
+  readonly version: string;
+  readonly startedAt: string;
+  readonly commit: Commit | null;
+  readonly machine: Pick<Machine, 'cpu' | 'cores' | 'node'>;
+  readonly cluster: Omit<ClusterFacts, 'clusterId' | 'sampled'>;
+  readonly options: object;
+  /** At least one. */
+  readonly steps: readonly MeasuredStep[];
+  readonly sweep: { readonly knee: { readonly rate: number } | null } | null;
+}
+
+/** An earlier benchmark, and the name of its file. */
+export interface Baseline {
+  readonly file: string;
+  readonly measured: Measured;
+}
+
+/** Returns the step at the knee of a sweep, if there is one. */
+export function kneeStep({ steps, sweep }: Measured): MeasuredStep | undefined {
+  return steps.find(({ rate }) => rate === sweep?.knee?.rate);
+}
+
+/** Returns text from a file without what a terminal would obey or turn a line at, cut to `lengthMax`. */
+export function printable(text: string, lengthMax = 100): string {
+  const cut = text.length > lengthMax ? `${text.slice(0, lengthMax)}…` : text;
+  return cut.replace(/[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}\p{Surrogate}]/gu, '\ufffd');
+}
