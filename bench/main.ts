@@ -2,17 +2,20 @@
  * The command `bench`: measures throughput and latency of a cluster. Tells its progress on stderr and its result on stdout, as
  * a table or as one JSON document; docs/BENCHMARKS.md has the method. Loaded by the command line only when it is called.
  */
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Command } from 'commander';
 import { EXIT, note, print, printJson } from '#src/cli/shared/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { describe } from '#src/wire/protocol/index.ts';
+import { readBaseline } from './baseline.ts';
 import { type Experiment, runExperiment } from './experiment.ts';
 import { type Histogram, percentileFile } from './load/histogram.ts';
 import { addOptions, type BenchFlags, readSettings } from './options.ts';
 import { Progress } from './progress.ts';
-import { createDocument } from './report/document.ts';
+import { loadDifferences, settingDifferences } from './report/differences.ts';
+import { createDocument, showOptions } from './report/document.ts';
+import type { Baseline } from './report/measured.ts';
 import { mergeRuns } from './report/merge.ts';
 import { renderBenchmark } from './report/page.ts';
 import { documentText } from './report/table.ts';
@@ -30,6 +33,8 @@ Examples:
   ringkeep bench --workload c -p requestdistribution=uniform --mode direct --processes 4
   ringkeep bench --spawn --sweep --p99-limit 50 --json > sweep.json
   ringkeep bench --spawn --target 2000 --maxexecutiontime 30 --kill leader@10s --html failover.html
+  ringkeep bench --spawn --runs 3 --json > before.json
+  ringkeep bench --spawn --runs 3 --compare-with before.json --html change.html
 `;
 
 /** The stop that a signal asks for. */
@@ -62,7 +67,34 @@ function prepareFiles({ html, hgrm }: BenchFlags): void {
   if (hgrm !== undefined) mkdirSync(hgrm, { recursive: true });
 }
 
-async function run(flags: BenchFlags, settings: Settings): Promise<number> {
+/** What a command line comes to. */
+interface Plan {
+  readonly settings: Settings;
+  readonly baseline: Baseline | null;
+}
+
+function isSameFile(a: string, b: string): boolean {
+  const [one, other] = [a, b].map((path) => statSync(path, { bigint: true, throwIfNoEntry: false }));
+  return one !== undefined && one.dev === other?.dev && one.ino === other.ino;
+}
+
+/** Tells at once what differs, while it costs nothing to stop and mend the command line. */
+function baselineOf({ compareWith, html }: BenchFlags, settings: Settings): Baseline | null {
+  if (compareWith === undefined) return null;
+  const baseline = readBaseline(compareWith);
+  if (html !== undefined && isSameFile(html, compareWith)) {
+    throw new RingkeepError('INVALID_ARGUMENT', '--html would overwrite the file of --compare-with');
+  }
+  const { options, sweep, steps } = baseline.measured;
+  const load =
+    sweep === null && settings.sweep === null ? loadDifferences(steps[0]!.rate, settings.rate) : [];
+  for (const text of [...load, ...settingDifferences(options, showOptions(settings))]) {
+    note(`warning: compared with ${baseline.file}, ${text}`);
+  }
+  return baseline;
+}
+
+async function run(flags: BenchFlags, { settings, baseline }: Plan): Promise<number> {
   const stop = new AbortController();
   const onSignal = () => stop.abort(new Interrupted());
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, onSignal);
@@ -75,22 +107,23 @@ async function run(flags: BenchFlags, settings: Settings): Promise<number> {
     if (stop.signal.aborted) return EXIT.INTERRUPTED;
     throw error;
   }
-  const document = createDocument(experiment, settings, circumstances);
+  const document = createDocument(experiment, settings, circumstances, baseline);
   if (flags.hgrm !== undefined) writeHistograms(flags.hgrm, experiment);
-  if (flags.html !== undefined) writeFileSync(flags.html, renderBenchmark(document));
+  if (flags.html !== undefined) writeFileSync(flags.html, renderBenchmark(document, baseline));
   if (flags.json) await printJson(document);
   else await print(documentText(document));
   return EXIT.OK;
 }
 
-/** Returns settings; ends the command as a wrong command line if there are none. */
-function settingsOf(flags: BenchFlags, command: Command): Settings {
+/** Returns the plan; ends the command as a wrong command line if there is none. */
+function planOf(flags: BenchFlags, command: Command): Plan {
   try {
     const urlGiven = command.getOptionValueSource('url') === 'cli';
     const { settings, ignored } = readSettings(flags, urlGiven);
     if (ignored.length > 0) note(`without effect here: ${ignored.join(', ')}`);
+    const baseline = baselineOf(flags, settings);
     prepareFiles(flags);
-    return settings;
+    return { settings, baseline };
   } catch (error) {
     if (error instanceof RingkeepError) command.error(`error: ${describe(error)}`);
     if (error instanceof Error && 'syscall' in error) command.error(`error: ${error.message}`);
@@ -104,6 +137,6 @@ export function addBenchCommand(program: Command, done: (status: number) => void
   addOptions(command)
     .addHelpText('after', HELP)
     .action(async (flags: BenchFlags) => {
-      done(await run(flags, settingsOf(flags, command)));
+      done(await run(flags, planOf(flags, command)));
     });
 }

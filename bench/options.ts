@@ -59,6 +59,7 @@ export interface BenchFlags extends ClusterOptions {
   readonly prometheus: readonly string[];
   readonly html?: string;
   readonly hgrm?: string;
+  readonly compareWith?: string;
 }
 
 const NODES_MAX = 64;
@@ -161,6 +162,7 @@ export function addOptions(command: Command): Command {
     .option('--p99-limit <ms>', 'the knee is also where p99 is above this', number(0, 3_600_000))
     .option('--prometheus <name=url>', 'sample this server over HTTP; repeatable', collect, [])
     .option('--html <file>', 'write a page with charts')
+    .option('--compare-with <file>', 'say and draw what changed since the run whose --json is in this file')
     .option('--hgrm <dir>', 'write percentile files of HdrHistogram');
 }
 

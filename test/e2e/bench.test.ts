@@ -4,7 +4,7 @@
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -111,6 +111,21 @@ describe('ringkeep bench', () => {
     expect(sweep).toMatchObject({ achievedMin: 0.95, p99MsMax: null });
   });
 
+  it('compares with the saved output of an earlier run, and does not overwrite that', async () => {
+    const [saved, html] = [join(root, 'before.json'), join(root, 'change.html')];
+    const flags = ['--spawn', '1', '--partitions', '2', '--maxexecutiontime', '1', '--target'];
+    const before = await bench(...flags, '50');
+    writeFileSync(saved, JSON.stringify(before));
+    const refused = await runCommand(['bench', ...flags, '50', '--compare-with', saved, '--html', saved]);
+    expect(refused).toMatchObject({ status: 2, stderr: expect.stringContaining('would overwrite') });
+    const { comparison, steps } = await bench(...flags, '80', '--compare-with', saved, '--html', html);
+    const [was, is] = [before.steps[0]!, steps[0]!].map(({ merged }) => merged.throughput);
+    expect(comparison!.changes[0]).toMatchObject({ name: 'throughput', before: was, now: is });
+    expect(comparison!.warnings).toEqual([expect.stringContaining('it was 50 ops/s, is 80 ops/s')]);
+    expect(readFileSync(html, 'utf8')).toContain('Throughput over time, before and now');
+    for (const file of [saved, html]) rmSync(file);
+  });
+
   it('leaves nothing behind when it is interrupted', async () => {
     const args = ['bench', '--spawn', '--partitions', '4', ...SHORT, '--maxexecutiontime', '600'];
     const child = spawn(process.execPath, [PROGRAM, ...args], {
@@ -138,6 +153,7 @@ describe('ringkeep bench', () => {
       ['--workload', 'z'],
       ['--kill', 'leader@1s'],
       ['--sweep', '2,1'],
+      ['--spawn', '--compare-with', join(root, 'absent.json')],
     ]) {
       const { status, stdout, stderr } = await runCommand(['bench', ...args]);
       expect({ status, stdout }, stderr).toEqual({ status: 2, stdout: '' });
