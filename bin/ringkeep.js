@@ -48,6 +48,8 @@ function runPlain() {
   // Each fdatasync and each LevelDB call holds a thread while it waits for the disk; libuv's default is four.
   process.env.UV_THREADPOOL_SIZE = process.env.UV_THREADPOOL_SIZE || '8';
   letHeapGrow(HEAP_GROWING_PERCENT);
+  // Young collections are short here; shared with other threads, they wait for those to get a core.
+  require('node:v8').setFlagsFromString('--no-parallel-scavenge');
   import('../dist/cli/main.js').then(({ main }) => main(process.argv));
 }
 

@@ -26,6 +26,7 @@ const OPTIONAL = {
   Rows: ['index', 'count', 'view'],
   Changes: ['more'],
   PeerMessage: ['relayed'],
+  AppendReply: ['readsStale'],
 };
 /** Lists that their sender keeps, and nobody changes: those of these types, and those in these messages. */
 const READONLY_OF = ['Replica', 'string'];

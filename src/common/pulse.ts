@@ -23,3 +23,39 @@ export function onPulse(run: () => void, every = 1): () => void {
     timer = undefined;
   };
 }
+
+/** Ticks quickly while its owner is awake, and with the pulse while it rests. It begins awake. */
+export class Ticker {
+  readonly #quickMs: number;
+  readonly #tick: () => void;
+  #stop: (() => void) | null = null;
+  #isResting = false;
+
+  constructor(quickMs: number, tick: () => void) {
+    this.#quickMs = quickMs;
+    this.#tick = tick;
+    this.#start();
+  }
+
+  get isResting(): boolean {
+    return this.#isResting;
+  }
+
+  /** Takes effect from now on, unless it is stopped. */
+  rest(isResting: boolean): void {
+    if (isResting === this.#isResting || this.#stop === null) return;
+    this.#isResting = isResting;
+    this.#stop();
+    this.#start();
+  }
+
+  stop(): void {
+    this.#stop?.();
+    this.#stop = null;
+  }
+
+  #start(): void {
+    const timer = this.#isResting ? undefined : setInterval(this.#tick, this.#quickMs);
+    this.#stop = timer === undefined ? onPulse(this.#tick) : () => clearInterval(timer);
+  }
+}

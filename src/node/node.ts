@@ -8,6 +8,7 @@ import { DiskError } from '../common/disk/disk.ts';
 import type { RingkeepError } from '../common/errors.ts';
 import * as limits from '../common/limits.ts';
 import { createLog, type Log } from '../common/log.ts';
+import { onPulse } from '../common/pulse.ts';
 import type { StoreDamage } from '../common/tables/index.ts';
 import type { Topology } from '../common/topology.ts';
 import { advertisedLoopback, checkOwnAddresses } from '../wire/dial/index.ts';
@@ -71,7 +72,7 @@ class NodeShell {
   /** Null where nobody can ask for them. */
   #metrics: NodeMetrics | null = null;
   #topologyFile!: TopologyFile;
-  readonly #timers: NodeJS.Timeout[] = [];
+  readonly #stopTimers: (() => void)[] = [];
   #draining = false;
   #stopping: Promise<void> | null = null;
   #fail!: (error: Error) => void;
@@ -212,7 +213,7 @@ class NodeShell {
   #fallSilent(): void {
     this.#isSilent = true;
     this.#runner.stop();
-    for (const timer of this.#timers) clearInterval(timer);
+    for (const stop of this.#stopTimers) stop();
     this.#controllers?.stop();
     this.#peers.stop();
   }
@@ -291,13 +292,20 @@ class NodeShell {
       message: (message) => this.#controllerMessage(message),
       refused: (error) => this.#refused(error),
     });
-    this.#every(limits.TICK_MS, () => this.#runner.tick());
+    this.#runner.startTicks((isResting) => {
+      this.#controllers?.tick(isResting);
+      return !this.#isPaused;
+    });
     this.#every(SPACE_CHECK_MS, () => this.#checkSpace());
     this.#every(FIGURES_MS, () => void this.#stats.look());
   }
 
   #every(periodMs: number, run: () => void): void {
-    this.#timers.push(setInterval(() => this.options.surroundings?.isPaused() || run(), periodMs));
+    this.#stopTimers.push(onPulse(() => this.#isPaused || run(), periodMs / limits.PULSE_MS));
+  }
+
+  get #isPaused(): boolean {
+    return this.options.surroundings?.isPaused() === true;
   }
 
   // ---------------------------------------------------------------- running

@@ -5,6 +5,7 @@
  * INVARIANT: no port is open before the store has been read; a store that cannot be read stops the start.
  * An empty data directory beside nodes that hold data is rebuilt from them by the controller, never formed anew.
  */
+
 import { randomInt } from 'node:crypto';
 import { join } from 'node:path';
 import { systemClock } from '../common/clock.ts';
@@ -12,6 +13,7 @@ import { makeDataDirectory, NodeDisk } from '../common/disk/node-disk.ts';
 import { FailStop, RingkeepError } from '../common/errors.ts';
 import * as limits from '../common/limits.ts';
 import { createLog, type Log, type LogLevel } from '../common/log.ts';
+import { onPulse } from '../common/pulse.ts';
 import { createRandom } from '../common/random.ts';
 import { ACK_DEFAULTS, type AckLevel, type NodeRecord, type Topology } from '../common/topology.ts';
 import { checkOwnAddresses, grpcConnector, parseAddress } from '../wire/dial/index.ts';
@@ -139,7 +141,6 @@ export interface RouterFigures {
 }
 
 const LISTEN_DEFAULT = '127.0.0.1:7400';
-const WATCHER_TICK_MS = 100;
 const STORE_CLOSE_MS = 2_000;
 /** A node tells at once how a scrub stands, and what it is asked for. */
 const ADMIN_ASK_MS = 3_000;
@@ -183,7 +184,7 @@ class Router {
   #fail: (error: Error) => void = () => {};
   #server: WireServer | undefined;
   #http: HttpServer | undefined;
-  #timer: NodeJS.Timeout | undefined;
+  #stopTicks: (() => void) | undefined;
   #topology: Topology | null = null;
   #stopping: Promise<void> | undefined;
 
@@ -246,7 +247,7 @@ class Router {
     this.#announce();
     const { httpListen } = this.#options;
     if (httpListen !== undefined) this.#http = await this.#listenHttp(httpListen, server);
-    this.#timer = setInterval(() => this.#watchers.tick(), WATCHER_TICK_MS);
+    this.#stopTicks = onPulse(() => this.#watchers.tick());
     this.#log.info('router_started', {
       address: server.address,
       storeId: this.#store.storeId,
@@ -294,7 +295,7 @@ class Router {
     // The controller goes on meanwhile: open requests may need a failover to be answered.
     this.#proxy.endWatches();
     await this.#server?.stop(graceMs);
-    clearInterval(this.#timer);
+    this.#stopTicks?.();
     this.#proxy.stop();
     this.#scrubs.stop();
     this.#shell.stop();

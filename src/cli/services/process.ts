@@ -9,6 +9,7 @@
 import { RingkeepError } from '../../common/errors.ts';
 import { DRAIN_MS } from '../../common/limits.ts';
 import { createLog, type Log, type LogLevel } from '../../common/log.ts';
+import { onPulse } from '../../common/pulse.ts';
 import { asError, EXIT, given, note, printResult, showError, surviveClosedOutput } from '../shared/index.ts';
 
 /** A started node or router. */
@@ -32,7 +33,6 @@ export interface ProcessFlags {
 
 /** Closing files after the grace. */
 const STOP_SLACK_MS = 1_500;
-const PARENT_POLL_MS = 250;
 const COMMAND_BYTES_MAX = 1024;
 
 /** Ends this process when its parent is gone; calls `stop` when it asks for it. */
@@ -51,9 +51,9 @@ function followParent(parentPid: number, log: Log, stop: (graceMs: number) => vo
   process.stdin.on('end', () => gone('its pipe is closed'));
   process.stdin.on('error', () => gone('its pipe is broken'));
   // The pipe is enough on its own, unless something else holds its other end open.
-  setInterval(() => {
+  onPulse(() => {
     if (process.ppid !== parentPid) gone('it has ended');
-  }, PARENT_POLL_MS).unref();
+  });
 }
 
 function endOnBugs(log: Log): void {

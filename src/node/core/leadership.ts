@@ -47,6 +47,10 @@ export class Leadership implements AtLeader {
     leader.append({ kind: 'establish' });
   }
 
+  get isAtRest(): boolean {
+    return this.leader.isAtRest && this.writes.isIdle && this.expiry.isIdle && this.scrubs.isIdle;
+  }
+
   /** Heartbeats and deadlines. */
   tick(now: number): void {
     this.leader.tick();

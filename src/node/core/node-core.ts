@@ -5,7 +5,7 @@
  */
 import { toLatin1 } from '../../common/bytes.ts';
 import { assert, RingkeepError } from '../../common/errors.ts';
-import { OVERLOADED_RETRY_AFTER_MS, STORE_READS_MAX } from '../../common/limits.ts';
+import { BEAT_MS, OVERLOADED_RETRY_AFTER_MS, STORE_READS_MAX } from '../../common/limits.ts';
 import { hexId } from '../../common/random.ts';
 import type { AckLevel, PartitionRecord, Replica as ReplicaName, Topology } from '../../common/topology.ts';
 import {
@@ -47,6 +47,9 @@ import { DiskRoom, TransferBudget, WalHolds } from './transfers/index.ts';
 /** Generations of one process run: boot * this + a counter, as a u32: 262,144 boots. Every snapshot attempt takes one. */
 export const GENERATIONS_PER_BOOT = 16_384;
 
+/** Ticks are not punctual: a beat may come so much before its time, ms. */
+const BEAT_EARLY_MS = 50;
+
 /** All that a node decides. Every event may add effects; `advance` precedes each with the current times. */
 export class NodeCore implements Host {
   readonly options: NodeCoreOptions;
@@ -54,6 +57,8 @@ export class NodeCore implements Host {
   readonly scrubs: ScrubScheduler;
   now = 0;
   wall = 0;
+  isBeat = false;
+  #nextBeatAt = 0;
   durableLsn = 0;
   /** Keys and values of all writes of clients that took effect in the replicas here, since this process began. */
   clientBytes = 0;
@@ -76,8 +81,9 @@ export class NodeCore implements Host {
   #admitted = false;
   /** Of replicas here to other ones here. */
   #ownMessages: PeerMessage[] = [];
-  readonly #dirty = new Set<number>();
-  readonly #awaiting = new Set<number>();
+  /** Replaced rather than emptied: V8 puts the new table of an old set into the old generation. */
+  #dirty = new Set<number>();
+  #awaiting = new Set<number>();
   readonly #requests: OpenRequests;
   readonly #reads = new StoreReads(STORE_READS_MAX, (read) => this.store(read));
   readonly #cache = new TopologyCache();
@@ -134,7 +140,9 @@ export class NodeCore implements Host {
     this.#saltPolicy.tick(this.now);
     this.scrubs.tick(this.now);
     this.views.tick();
-    for (const driver of this.replicas.drivers.values()) driver.tick();
+    this.isBeat = this.now >= this.#nextBeatAt;
+    if (this.isBeat) this.#nextBeatAt = this.now + BEAT_MS - BEAT_EARLY_MS;
+    for (const driver of this.replicas.drivers.values()) if (this.isBeat || !driver.isAtRest) driver.tick();
     const weights = weigh(this.replicas.byPartition.values());
     this.overloaded = weights.overloaded;
     this.dedupFull = weights.dedupFull;
@@ -283,10 +291,12 @@ export class NodeCore implements Host {
   durable(lsn: number): void {
     this.durableLsn = lsn;
     if (this.replicas.dropping.length > 0) this.#effects.reports.push(...this.replicas.onDurable());
-    for (const partition of this.#awaiting) {
+    const awaiting = this.#awaiting;
+    this.#awaiting = new Set();
+    for (const partition of awaiting) {
       const driver = this.replicas.drivers.get(partition);
       driver?.onDurable();
-      if (!driver?.replica.awaitsDurable) this.#awaiting.delete(partition);
+      if (driver?.replica.awaitsDurable) this.#awaiting.add(partition);
     }
   }
 
@@ -325,8 +335,8 @@ export class NodeCore implements Host {
     this.#deliverOwn();
     for (let round = 0; this.#dirty.size > 0; round++) {
       assert(round < 1_000, 'flushing ends');
-      const partitions = [...this.#dirty];
-      this.#dirty.clear();
+      const partitions = this.#dirty;
+      this.#dirty = new Set();
       for (const partition of partitions) {
         const driver = this.replicas.drivers.get(partition);
         driver?.flush();
@@ -338,6 +348,13 @@ export class NodeCore implements Host {
     const effects = this.#effects;
     this.#effects = noEffects();
     return effects;
+  }
+
+  /** Whether a tick every PULSE_MS is enough for now. Any event may end that. */
+  get isAtRest(): boolean {
+    if (this.#requests.size > 0 || this.#draining || this.#checkpoints.isUnderWay) return false;
+    for (const driver of this.replicas.drivers.values()) if (!driver.isAtRest) return false;
+    return true;
   }
 
   defaultAck(keyspace: string): AckLevel {
@@ -463,9 +480,7 @@ export class NodeCore implements Host {
 
   /** Delivers what replicas of this node tell each other: leaders about copies of hot keys. */
   #deliverOwn(): void {
-    const messages = this.#ownMessages;
-    this.#ownMessages = [];
-    if (messages.length > 0) this.peerMessages(this.options.nodeId, messages);
+    if (this.#ownMessages.length > 0) this.peerMessages(this.options.nodeId, this.#ownMessages.splice(0));
   }
 
   sealReply(reply: SealReply): void {

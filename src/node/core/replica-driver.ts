@@ -14,6 +14,12 @@ import { Follower, type Leader, Replica, type ReplicaStart } from './replication
 import { ReplicaScrubs } from './scrub/index.ts';
 import { type Entry, isSaltCommand, userKey, type WriteResult } from './state/index.ts';
 
+/** A report without news is repeated so often, in case that it was lost, and from then on only after so long, ms. */
+const REPORT_REPEATS = 4;
+const REPORT_UNCHANGED_MS = 30_000;
+/** Between two batches of the store for the few writes of a replica, ms. Each has two rows of its own. */
+const STORE_EVERY_MS = 100;
+
 /** One replica with its roles and services. */
 export class ReplicaDriver {
   readonly replica: Replica;
@@ -25,6 +31,8 @@ export class ReplicaDriver {
   readonly #localReads: LocalReads;
   readonly #quorumReads: QuorumReads;
   #reported: { readonly report: ReplicaReport; readonly at: number } | null = null;
+  #repeats = 0;
+  #storeAt = 0;
 
   constructor(host: Host, start: ReplicaStart, shared: Shared) {
     const replica = new Replica(host, start, {
@@ -70,6 +78,7 @@ export class ReplicaDriver {
 
   /** Takes a checked get at a level that needs no leader. */
   read(handle: RequestHandle, key: Uint8Array, get: GetOperation): void {
+    if (get.level === 'READ_STALE') this.follower.onStaleRead();
     if (get.level === 'READ_QUORUM') this.#quorumReads.read(handle, key);
     else this.#localReads.read(handle, key, get);
   }
@@ -128,10 +137,22 @@ export class ReplicaDriver {
     this.leadership?.writes.acknowledgeFsynced();
   }
 
+  /**
+   * Whether nothing is due here before the next beat, so that ticks until then are left out. A wrong yes delays by a beat what
+   * a tick does; no guarantee rests on it.
+   */
+  get isAtRest(): boolean {
+    const { log, machine, hasReads, snapshotBytes } = this.replica;
+    if (machine.appliedIndex < log.lastIndex || hasReads || snapshotBytes !== null) return false;
+    return this.scrubs.isIdle && (this.leadership?.isAtRest ?? true);
+  }
+
   tick(): void {
     const { replica } = this;
-    if (replica.usable) replica.machine.flush();
-    this.leadership?.tick(replica.host.now);
+    const { now } = replica.host;
+    if (replica.usable && now >= this.#storeAt && replica.machine.flush())
+      this.#storeAt = now + STORE_EVERY_MS;
+    this.leadership?.tick(now);
     this.#quorumReads.tick();
     this.#localReads.tick();
     this.follower.tick();
@@ -233,8 +254,11 @@ export class ReplicaDriver {
   /** The report, if the last one is old or something has changed that matters at once. */
   takeReport(now: number): ReplicaReport | null {
     const last = this.#reported;
-    const isRecent = last !== null && now - last.at < REPORT_MS;
-    if (isRecent && saysTheSame(last.report, this.replica, this.leadership?.leader)) return null;
+    if (last === null || !saysTheSame(last.report, this.replica, this.leadership?.leader)) this.#repeats = 0;
+    else if (now - last.at < REPORT_MS) return null;
+    else if (!hasTheSameIndexes(last.report, this.replica)) this.#repeats = 0;
+    else if (this.#repeats < REPORT_REPEATS) this.#repeats++;
+    else if (now - last.at < REPORT_UNCHANGED_MS) return null;
     this.#reported = { report: this.report(), at: now };
     return this.#reported.report;
   }
@@ -286,10 +310,17 @@ function saysTheSame(last: ReplicaReport, replica: Replica, leader: Leader | und
     last.established === (leader?.serving ?? false) &&
     last.paused === (leader?.isPaused ?? false) &&
     last.levelTarget === (leader?.levelTarget() ?? '') &&
-    sameTexts(last.levelLearners, leader?.levelLearners() ?? [])
+    (leader === undefined || sameTexts(last.levelLearners, leader.levelLearners()))
   );
 }
 
+function hasTheSameIndexes(last: ReplicaReport, { log, machine }: Replica): boolean {
+  const isApplied = last.appliedIndex === machine.appliedIndex && last.appliedIndex === log.lastIndex;
+  return isApplied && last.lastIndex === log.lastIndex;
+}
+
 function sameTexts(one: readonly string[], other: readonly string[]): boolean {
-  return one.length === other.length && one.every((text, at) => text === other[at]);
+  if (one.length !== other.length) return false;
+  for (let at = 0; at < one.length; at++) if (one[at] !== other[at]) return false;
+  return true;
 }

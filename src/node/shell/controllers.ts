@@ -6,7 +6,7 @@
  */
 
 import { RingkeepError } from '../../common/errors.ts';
-import { HEARTBEAT_MS } from '../../common/limits.ts';
+import { HEARTBEAT_MS, TICK_MS } from '../../common/limits.ts';
 import type { Log } from '../../common/log.ts';
 import { grpcConnector, type Reconnecting, reconnecting } from '../../wire/dial/index.ts';
 import type {
@@ -40,15 +40,14 @@ export class ControllerLinks {
   readonly #links: Reconnecting<Attachment>[];
   readonly #events: ControllerEvents;
   readonly #log: Log;
-  readonly #timer: NodeJS.Timeout;
   readonly #followed = new FollowedStore();
   #sequence = 0;
+  #sentAt = Number.NEGATIVE_INFINITY;
 
   constructor(routers: readonly string[], log: Log, events: ControllerEvents) {
     this.#events = events;
     this.#log = log;
     this.#links = routers.map((address) => reconnecting((signals) => this.#attach(address, signals)));
-    this.#timer = setInterval(() => this.heartbeat(), HEARTBEAT_MS);
   }
 
   #attach(address: string, signals: { up(): void; down(): void }): Attachment {
@@ -98,8 +97,14 @@ export class ControllerLinks {
     else this.#log.error('advertised_address_unreachable', { address, router, trouble });
   }
 
-  /** Sends a heartbeat now, besides the regular ones. */
+  /** Sends the regular heartbeats, with the node's ticks: with each of a node at rest. */
+  tick(isResting: boolean): void {
+    if (isResting || performance.now() - this.#sentAt >= HEARTBEAT_MS - TICK_MS / 2) this.heartbeat();
+  }
+
+  /** Sends a heartbeat now. */
   heartbeat(): void {
+    this.#sentAt = performance.now();
     this.#sequence++;
     this.send({ heartbeat: this.#events.heartbeat(this.#sequence) });
   }
@@ -114,7 +119,6 @@ export class ControllerLinks {
   }
 
   stop(): void {
-    clearInterval(this.#timer);
     for (const link of this.#links) link.stop();
   }
 }

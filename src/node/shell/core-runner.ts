@@ -7,6 +7,7 @@ import { performance } from 'node:perf_hooks';
 import { NO_BYTES } from '../../common/bytes.ts';
 import { assert, FailStop } from '../../common/errors.ts';
 import { TICK_MS } from '../../common/limits.ts';
+import { Ticker } from '../../common/pulse.ts';
 import type { Topology } from '../../common/topology.ts';
 import type {
   EndSink,
@@ -51,7 +52,10 @@ export class CoreRunner {
   #isSpaceLow = false;
   #scheduled = false;
   #stopped = false;
-  #tickedAt = performance.now();
+  #ticker: Ticker | null = null;
+  /** When the next tick is due; Infinity: at no exact time. */
+  #tickAt = Number.POSITIVE_INFINITY;
+  #hasTicked = false;
 
   constructor(core: NodeCore, store: Store, outputs: RunnerOutputs, wall = Date.now) {
     this.#wall = wall;
@@ -79,12 +83,27 @@ export class CoreRunner {
     setImmediate(() => this.#carryOut());
   }
 
-  /** Called every `TICK_MS`: tells the core how much later than that it is. */
-  tick(): void {
-    const now = performance.now();
-    const lateMs = Math.max(0, now - this.#tickedAt - TICK_MS);
-    this.#tickedAt = now;
-    this.run((core) => core.tick(lateMs));
+  /** Ticks the core from now on, as often as it needs. `before` runs before each tick, and leaves it out by returning false. */
+  startTicks(before: (isResting: boolean) => boolean): void {
+    const ticker = new Ticker(TICK_MS, () => {
+      if (!before(ticker.isResting)) return;
+      const now = performance.now();
+      const lateMs = Math.max(0, now - this.#tickAt);
+      this.#tickAt = now + TICK_MS;
+      this.#hasTicked = true;
+      this.run((core) => core.tick(lateMs));
+    });
+    this.#ticker = ticker;
+  }
+
+  /** After a turn: any event may wake the core, and only a tick lets it rest. */
+  #restOrWake(): void {
+    const ticker = this.#ticker;
+    if (ticker === null || !(ticker.isResting || this.#hasTicked)) return;
+    this.#hasTicked = false;
+    const { isAtRest } = this.core;
+    if (isAtRest || ticker.isResting) this.#tickAt = Number.POSITIVE_INFINITY;
+    ticker.rest(isAtRest);
   }
 
   /** Serves the stream of a client or a router. */
@@ -160,13 +179,14 @@ export class CoreRunner {
   /** Ends the node for good. */
   fail(error: unknown): void {
     if (this.#stopped) return;
-    this.#stopped = true;
+    this.stop();
     this.#outputs.failed(error instanceof Error ? error : new Error(String(error)));
   }
 
   /** Takes no more events; what is scheduled is dropped. */
   stop(): void {
     this.#stopped = true;
+    this.#ticker?.stop();
   }
 
   #carryOut(): void {
@@ -174,6 +194,7 @@ export class CoreRunner {
     if (this.#stopped) return;
     try {
       this.#perform(this.core.take());
+      this.#restOrWake();
     } catch (error) {
       this.fail(error);
     }

@@ -19,6 +19,7 @@ import { pageOf } from './runs.ts';
 import type { TableSet } from './table-set.ts';
 
 const ROWS_TAKEN_EVERY = 16;
+const STILL_FOLLOWS = 10;
 
 /** See the head of this file. Everything fails with a DiskError. */
 export class StoreReader {
@@ -27,6 +28,8 @@ export class StoreReader {
   readonly #options: LevelStoreOptions;
   readonly #closed = new AbortController();
   #damage: StoreDamage | null = null;
+  /** How far writes and tables were at the last look. */
+  #followed = '';
 
   constructor(files: StoreFiles, inspected: Inspected, options: LevelStoreOptions) {
     this.#options = options;
@@ -41,8 +44,14 @@ export class StoreReader {
   /** Once LevelDB is open. */
   async begin(): Promise<void> {
     await this.tables.begin();
-    void this.#repeat(this.#options.followMs, () => this.follow());
-    void this.#repeat(this.#options.checkIntervalMs, () => this.#checkAll());
+    void this.#repeat(
+      () => this.#followPauseMs(),
+      () => this.follow(),
+    );
+    void this.#repeat(
+      () => this.#options.checkIntervalMs,
+      () => this.#checkAll(),
+    );
   }
 
   /** The value after all finished writes: at once if `blocking`, or where the disk need not be waited for. */
@@ -108,8 +117,16 @@ export class StoreReader {
     return isOpen && this.#damage === null;
   }
 
-  async #repeat(pauseMs: number, look: () => Promise<void>): Promise<void> {
-    while (await this.#pause(pauseMs)) {
+  /** LevelDB makes tables when it is written to, and compacts for a while after: without either, looks are rare. */
+  #followPauseMs(): number {
+    const state = `${this.recent.sequence} ${this.tables.set.list.end}`;
+    const isStill = state === this.#followed;
+    this.#followed = state;
+    return this.#options.followMs * (isStill ? STILL_FOLLOWS : 1);
+  }
+
+  async #repeat(pauseMs: () => number, look: () => Promise<void>): Promise<void> {
+    while (await this.#pause(pauseMs())) {
       // Damage has been told. A lack of space or descriptors may pass; if it does not, `sync` or a write fails for it.
       await look().catch((error: unknown) => {
         if (!(error instanceof DiskError)) throw error;

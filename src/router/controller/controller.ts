@@ -55,9 +55,17 @@ export interface NodeUpdate {
 export class Controller {
   /** For operators. */
   readonly moves: MoveOrders;
+  /**
+   * A tick every PULSE_MS is enough for now: nothing was done for longer than the short time limits, and no node can be found
+   * dead before the next one. Any input may end that.
+   */
+  isAtRest = false;
   readonly #context: Context;
   readonly #newClusterId: string;
   #formation: Formation = { mode: 'starting', waitingFor: 'the topology store' };
+  /** Time of the last tick, and of the last one before which there was anything to do or to tell. */
+  #tickedAt = 0;
+  #stirredAt = 0;
 
   constructor(input: ControllerInput) {
     const options = { ...CONTROLLER_DEFAULTS, ...input.options, bootstrap: input.bootstrap };
@@ -71,6 +79,8 @@ export class Controller {
     assert(this.#formation.mode === 'starting', 'the controller is loaded once');
     this.#context.store.load(entries);
     this.#context.quietSince = now;
+    this.#tickedAt = now;
+    this.#stirredAt = now;
     this.#formation = { mode: 'waiting', waitingFor: 'nodes' };
     if (this.#context.store.cluster() === null) return;
     this.#activate(now);
@@ -97,6 +107,7 @@ export class Controller {
   /** A node's control stream is closed. */
   nodeDetached(now: number, id: string): void {
     this.#context.nodes.detach(now, id);
+    this.#stir();
     this.#step(now);
   }
 
@@ -168,9 +179,10 @@ export class Controller {
     return this.#context.pending.acks.size > 0 ? null : this.#context.store.acks();
   }
 
-  /** To be called every few tens of ms: liveness, deadlines, resends, planned changes. */
+  /** To be called every few tens of ms, unless it is at rest: liveness, deadlines, resends, planned changes. */
   tick(now: number): void {
     if (this.#formation.mode === 'starting') return;
+    this.#tickedAt = now;
     this.#context.store.tick(now);
     for (const { node, verdict } of this.#context.nodes.tick(now)) {
       this.#context.quietSince = now;
@@ -178,6 +190,9 @@ export class Controller {
       emit(this.#context, alive ? 'info' : 'warn', alive ? 'node_alive' : 'node_dead', { node, reason });
     }
     this.#step(now);
+    const { nodes, options } = this.#context;
+    this.isAtRest = this.formed && now - this.#stirredAt >= options.restAfterMs && nodes.isCalm(now);
+    nodes.expectRareTicks(this.isAtRest);
   }
 
   /** Returns the whole confirmed topology, for a node or router that has just come. */
@@ -199,7 +214,15 @@ export class Controller {
   take(): Effects {
     const { store, outbox } = this.#context;
     this.#context.outbox = new Outbox();
-    return { ...store.take(), ...outbox, push: this.#takePush() };
+    const effects = { ...store.take(), ...outbox, push: this.#takePush() };
+    const { cas, reads, seals, prepares, events } = effects;
+    if (cas.length + reads.length + seals.length + prepares.length + events.length > 0) this.#stir();
+    return effects;
+  }
+
+  #stir(): void {
+    this.#stirredAt = this.#tickedAt;
+    this.isAtRest = false;
   }
 
   #belongs(id: string, node: { clusterId: string }, clusterId: string): boolean {

@@ -88,7 +88,7 @@ export class RequestProxy implements KeyValueHandler {
   readonly #flights = new Set<Forward>();
   /** What counts against the bounds. */
   readonly #used = { requests: 0, requestBytes: 0 };
-  readonly #stopSweep: () => void;
+  #stopSweep: (() => void) | null = null;
   #stopped = false;
   #takesWatches = true;
 
@@ -103,7 +103,18 @@ export class RequestProxy implements KeyValueHandler {
       replace: (forward, again) => this.#replace(forward, again),
       flush: () => this.#flush(),
     });
-    this.#stopSweep = every(clock, SWEEP_MS, () => this.#dispatcher.sweep(clock.now()));
+  }
+
+  /** The sweep runs while anything is open. */
+  #startSweep(): void {
+    const { clock } = this.#options;
+    if (this.#stopped) return;
+    this.#stopSweep ??= every(clock, SWEEP_MS, () => {
+      this.#dispatcher.sweep(clock.now());
+      if (this.#used.requests > 0 || this.#flights.size > 0) return;
+      this.#stopSweep?.();
+      this.#stopSweep = null;
+    });
   }
 
   stats(): ProxyStats {
@@ -134,7 +145,7 @@ export class RequestProxy implements KeyValueHandler {
   stop(): void {
     if (this.#stopped) return;
     this.#stopped = true;
-    this.#stopSweep();
+    this.#stopSweep?.();
     this.#dispatcher.stop();
     for (const stream of this.#streams) {
       for (const forward of [...stream.open.values()]) this.#finish(forward, stoppingReply());
@@ -212,6 +223,7 @@ export class RequestProxy implements KeyValueHandler {
   }
 
   #charge({ bytes }: Forward): void {
+    this.#startSweep();
     this.#used.requests += 1;
     this.#used.requestBytes += bytes;
   }

@@ -8,6 +8,7 @@
  */
 import { RingkeepError } from '../../common/errors.ts';
 import type { Log, LogFields } from '../../common/log.ts';
+import { Ticker } from '../../common/pulse.ts';
 import type { AckDefaults, Replica, Topology } from '../../common/topology.ts';
 import type {
   AckChange,
@@ -87,7 +88,7 @@ export class ControllerShell implements ControlHandler {
   readonly #streams = new Map<string, NodeStream>();
   readonly #cas: Record<CasOutcome, number> = { ok: 0, conflict: 0, unknown: 0 };
   readonly #events = new Map<string, number>();
-  #timer: NodeJS.Timeout | undefined;
+  #ticker: Ticker | undefined;
   /** Operators who wait until what they have set is stored. */
   readonly #waiters = new Set<Order<void> & { reject(error: unknown): void }>();
   readonly #sizes: TransferSizes = {
@@ -112,7 +113,7 @@ export class ControllerShell implements ControlHandler {
           return;
         }
         this.#controller.load(performance.now(), [...state.entries.values()]);
-        this.#timer = setInterval(() => this.#tick(), TICK_MS);
+        this.#ticker = new Ticker(TICK_MS, () => this.#tick());
         this.#drain();
         resolve();
       });
@@ -122,7 +123,7 @@ export class ControllerShell implements ControlHandler {
   /** Stops the clock. What the store and nodes still say is ignored. */
   stop(): void {
     this.#stopped = true;
-    clearInterval(this.#timer);
+    this.#ticker?.stop();
     this.#options.addresses?.stop();
     this.#streams.clear();
     const text = 'the router stopped before the topology store had answered';
@@ -320,6 +321,7 @@ export class ControllerShell implements ControlHandler {
     }
     if (effects.push !== null) this.#broadcast(effects.push);
     this.#sendOrders(effects);
+    this.#ticker?.rest(this.#waiters.size === 0 && this.#controller.isAtRest);
     if (this.formed) this.#controller.moves.measure(performance.now(), this.#sizes);
     for (const waiter of this.#waiters) {
       if (!waiter.isStored?.()) continue;

@@ -660,9 +660,10 @@ function writeAppendReply(writer: ProtoWriter, message: wire.AppendReply): void 
   writer.bool(7, message.diskFull);
   writer.uint(8, message.clock);
   writer.uint(9, message.boot);
+  if (message.readsStale) writer.bool(10, message.readsStale);
 }
 function readAppendReply(reader: ProtoReader, outer: number): wire.AppendReply {
-  const message: Writable<wire.AppendReply> = { success: false, matchIndex: 0, promiseEpoch: 0, hintIndex: 0, sentAt: 0, appliedIndex: 0, diskFull: false, clock: 0, boot: 0 };
+  const message: Writable<wire.AppendReply> = { success: false, matchIndex: 0, promiseEpoch: 0, hintIndex: 0, sentAt: 0, appliedIndex: 0, diskFull: false, clock: 0, boot: 0, readsStale: false };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.success = reader.bool();
     else if (field === 2) message.matchIndex = reader.uint();
@@ -673,6 +674,7 @@ function readAppendReply(reader: ProtoReader, outer: number): wire.AppendReply {
     else if (field === 7) message.diskFull = reader.bool();
     else if (field === 8) message.clock = reader.uint();
     else if (field === 9) message.boot = reader.uint();
+    else if (field === 10) message.readsStale = reader.bool();
     else reader.skip();
   reader.leave(outer);
   return message;

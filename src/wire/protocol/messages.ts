@@ -451,6 +451,7 @@ export interface AppendReply {
   diskFull: boolean;
   clock: number; // sender's monotonic clock, us
   boot: number; // its run: the clock begins anew with each
+  readsStale?: boolean; // it serves stale reads, whose bounds need frequent appends. Since protocol 5
 }
 /** For quorum reads, between any two voters of a partition: what is the newest entry that touches each of these keys? */
 export interface Probe {

@@ -4,6 +4,7 @@
  * INVARIANT: a crashed controller's outstanding store requests may still take effect; their answers are lost.
  */
 
+import { PULSE_MS } from '../../../src/common/limits.ts';
 import type { Topology } from '../../../src/common/topology.ts';
 import { Controller } from '../../../src/router/controller/controller.ts';
 import type { PlanStatus } from '../../../src/router/controller/replicas/move-status.ts';
@@ -183,9 +184,14 @@ export class SimController {
       this.event((loaded, now) => loaded.load(now, [...state.entries.values()]));
       for (const commit of this.early) if (commit.revision > state.revision) this.told(commit);
       control.started(this.id);
+      let tickedAt = world.now;
       const tick = (): void => {
         if (life !== this.life) return;
-        this.event((ticked, now) => ticked.tick(now));
+        if (core.isAtRest && world.now - tickedAt < PULSE_MS) world.count('ticks of a controller left out');
+        else {
+          tickedAt = world.now;
+          this.event((ticked, now) => ticked.tick(now));
+        }
         world.schedule(CONTROLLER_TICK_MS, tick);
       };
       world.schedule(CONTROLLER_TICK_MS, tick);

@@ -6,7 +6,7 @@
  */
 import { DiskError } from '../../../src/common/disk/disk.ts';
 import { RingkeepError } from '../../../src/common/errors.ts';
-import { HEARTBEAT_MS, PROTOCOL_MAX, TICK_MS } from '../../../src/common/limits.ts';
+import { HEARTBEAT_MS, PROTOCOL_MAX, PULSE_MS, TICK_MS } from '../../../src/common/limits.ts';
 import { createRandom, type Random } from '../../../src/common/random.ts';
 import type { Topology } from '../../../src/common/topology.ts';
 import type { Effects } from '../../../src/node/core/host/effects.ts';
@@ -64,6 +64,9 @@ export class SimNode {
   private busy = false;
   private scheduled = false;
   private heartbeats = 0;
+  private heartbeatAt = 0;
+  /** While the core is at rest, its next tick is not before this; 0: it is awake. */
+  private restsUntil = 0;
   /** By heartbeat of this run: the core's own last durable record, as the checks know it. */
   private told: number[] = [];
   private readonly sessions: NodeSessions;
@@ -125,14 +128,17 @@ export class SimNode {
     if (!this.running) return;
     const life = this.life;
     this.every(this.tickMs, life, () => {
+      if (this.restsUntil > this.around.world.now) return;
       this.event((core) => {
+        if (this.restsUntil > 0 || this.around.world.now - this.heartbeatAt >= HEARTBEAT_MS - TICK_MS / 2)
+          this.heartbeat();
+        this.restsUntil = this.around.world.now + PULSE_MS;
         const wal = this.wal!;
         core.walSize(wal.bytes(), wal.writtenBytes(), (partition) => wal.firstIndex(partition));
         core.diskSpace(this.disk.freeBytesSync());
         core.tick(this.lateness.next() < 0.1 ? this.lateness.next() * LATE_MS_MAX : 0);
       });
     });
-    this.every(HEARTBEAT_MS, life, () => this.heartbeat());
     peers.started(this.id);
     control.started(this.id);
   }
@@ -356,6 +362,7 @@ export class SimNode {
     this.enter(() => {
       if (this.core === null) return;
       this.heartbeats += 1;
+      this.heartbeatAt = this.around.world.now;
       const { heartbeats: sequence, draining } = this;
       const walLsn = this.wal?.durableLsn() ?? 0;
       const durableLsn = this.directory.format?.toldLogEnd(walLsn) ?? 0;
@@ -442,6 +449,8 @@ export class SimNode {
     const { invariants, control, world } = this.around;
     const { wal } = this;
     if (wal === null) return;
+    if (this.restsUntil > 0 && core.isAtRest) world.count('turns at rest');
+    else this.restsUntil = 0;
     for (const record of effects.wal) {
       world.count(`wal ${record.type}`);
       invariants.appended(this.id, wal.append(record), record);

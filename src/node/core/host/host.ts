@@ -33,6 +33,8 @@ export interface Host {
   /** Monotonic and wall time of the current event, ms. */
   readonly now: number;
   readonly wall: number;
+  /** The last tick was a beat: one of those, BEAT_MS apart, at which replicas at rest do what is due. */
+  readonly isBeat: boolean;
   /** Every record up to this lsn is fsynced. */
   readonly durableLsn: number;
   /** The disk takes no further entries; promises still go through. */

@@ -52,6 +52,10 @@ export class Checkpoints {
     if (this.#bytesAtLast !== null) this.#bytesAtLast = 0;
   }
 
+  get isUnderWay(): boolean {
+    return this.#running || this.#handed !== null;
+  }
+
   tick(): void {
     if (this.#running || this.#bytesAtLast === null) return;
     if (this.#handed === null) {

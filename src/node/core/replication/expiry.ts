@@ -5,7 +5,7 @@
  * INVARIANT: at most one such entry of a leadership is undecided; what it names is due at its timestamp.
  */
 
-import { EXPIRY_BYTES_MAX, EXPIRY_INTERVAL_MS, EXPIRY_KEYS_MAX } from '../../../common/limits.ts';
+import { BEAT_MS, EXPIRY_BYTES_MAX, EXPIRY_INTERVAL_MS, EXPIRY_KEYS_MAX } from '../../../common/limits.ts';
 import type { Page } from '../../store/index.ts';
 import type { Host } from '../host/index.ts';
 import {
@@ -52,6 +52,12 @@ export class Expiry {
   get latenessMs(): number {
     const oldest = this.#machine.decidedIndex < this.#proposed ? this.#proposedDueAt : this.#dueAt;
     return this.#leader.serving && oldest > 0 ? Math.max(0, this.#leader.clock - oldest) : 0;
+  }
+
+  /** Nothing is due until well after the next beat. */
+  get isIdle(): boolean {
+    const dueAt = Math.min(this.#dueAt, this.#machine.earliestExpiry);
+    return !this.#reading && dueAt > this.#leader.clock + 2 * BEAT_MS;
   }
 
   tick(): void {

@@ -303,8 +303,7 @@ export class Follower {
   // ---------------------------------------------------------------- answers
 
   #sendRefusal(leader: ReplicaName, epoch: number, sentAt: number): void {
-    if (this.#replica.promiseDurable)
-      this.#send(leader, epoch, { ...this.#blankReply(sentAt), success: false });
+    if (this.#replica.promiseDurable) this.#send(leader, epoch, { ...this.#reply(sentAt), success: false });
   }
 
   /** Several in one turn are one answer: the lowest place to go on from is right for all of them. */
@@ -315,11 +314,11 @@ export class Follower {
     this.#replica.touch();
   }
 
-  #blankReply(sentAt: number): AppendReply {
+  #reply(sentAt: number, matchIndex = 0): AppendReply {
     const { meta, machine } = this.#replica;
     return {
       success: true,
-      matchIndex: 0,
+      matchIndex,
       promiseEpoch: meta.promiseEpoch,
       hintIndex: 0,
       sentAt,
@@ -327,11 +326,19 @@ export class Follower {
       diskFull: this.#takesNoWrites,
       clock: Math.floor(this.#replica.host.now * 1_000),
       boot: this.#replica.host.options.boot,
+      readsStale: this.#replica.freshness.isWanted(this.#replica.host.now),
     };
   }
 
   #send(leader: ReplicaName, epoch: number, appendReply: AppendReply): void {
     this.#replica.send(leader, epoch, { body: 'appendReply', appendReply });
+  }
+
+  /** A stale read has come: a leader at rest hears of the first one at once, by the last answer sent again. */
+  onStaleRead(): void {
+    if (!this.#replica.freshness.want(this.#replica.host.now)) return;
+    this.#ackPending ||= this.#echo > 0;
+    this.#replica.touch();
   }
 
   /** Sends the acknowledgements and confirmations that are due. */
@@ -346,10 +353,7 @@ export class Follower {
     if (!level && match <= this.#acknowledged) return;
     this.#ackPending = !level;
     this.#acknowledged = match;
-    this.#send(replica.currentLeader, replica.meta.promiseEpoch, {
-      ...this.#blankReply(this.#echo),
-      matchIndex: match,
-    });
+    this.#send(replica.currentLeader, replica.meta.promiseEpoch, this.#reply(this.#echo, match));
   }
 
   #flushMismatch(): void {
@@ -357,10 +361,11 @@ export class Follower {
     this.#mismatch = null;
     if (mismatch === null || mismatch.epoch < this.#replica.meta.promiseEpoch) return;
     const { leader, epoch, sentAt, hintIndex } = mismatch;
-    this.#send(leader, epoch, { ...this.#blankReply(sentAt), success: false, hintIndex });
+    this.#send(leader, epoch, { ...this.#reply(sentAt), success: false, hintIndex });
   }
 
   #flushConfirms(): void {
+    if (this.#confirms.length === 0) return;
     const { meta } = this.#replica;
     for (const { leader, epoch, round } of this.#confirms.splice(0)) {
       if (epoch !== meta.promiseEpoch) continue;

@@ -12,8 +12,10 @@ import { assert } from '../../../common/errors.ts';
 import {
   APPEND_IDLE_MS,
   APPEND_IN_FLIGHT_BYTES_MAX,
+  BEAT_MS,
   LOG_COPY_BYTES_MIN,
   QUORUM_LOST_MS,
+  REST_PROTOCOL,
 } from '../../../common/limits.ts';
 import { type PartitionRecord, quorumSize, type Replica as ReplicaName } from '../../../common/topology.ts';
 import type { AppendReply, Prepare, SnapshotPull } from '../../../wire/protocol/index.ts';
@@ -33,7 +35,22 @@ const KNOWN_MS = 3_000;
 /** Whoever is level, or is waited for, was heard of within this. */
 export const LEVEL_HEARD_MS = 2_000;
 
+/** Heartbeats until a follower's bound of staleness is a new one: its clock comes, a quorum confirms, it is echoed. */
+const FRESHNESS_HEARTBEATS = 3;
+
+const NOBODY: readonly string[] = [];
 const NO_ECHO = { echo: 0, echoBoot: 0 };
+
+/** The highest number that `count` of them have reached; -Infinity where there are fewer. Of so few, sorting takes longer. */
+function reachedBy(count: number, numbers: readonly number[]): number {
+  let highest = Number.NEGATIVE_INFINITY;
+  for (const number of numbers) {
+    let reached = 0;
+    for (const other of numbers) if (other >= number) reached++;
+    if (reached >= count && number > highest) highest = number;
+  }
+  return highest;
+}
 
 /** Leads one partition in one epoch; ends with `end`. */
 export class Leader {
@@ -57,6 +74,8 @@ export class Leader {
   /** Set while keys are salted here. */
   gate: WriteGate | null = null;
   readonly #probe: (to: ReplicaName) => void;
+  /** So many of the next ticks send heartbeats. */
+  #hurried = 0;
 
   /** `probe` asks a replica for a confirmation: a heartbeat where an append would ask for too much. */
   constructor(replica: Replica, record: PartitionRecord, probe: (to: ReplicaName) => void) {
@@ -132,8 +151,7 @@ export class Leader {
   quorumContactAt(): number {
     const times: number[] = this.selfVotes ? [this.#host.now] : [];
     for (const progress of this.progress.values()) if (progress.votes) times.push(progress.contactAt);
-    times.sort((a, b) => b - a);
-    return times[this.quorum - 1] ?? Number.NEGATIVE_INFINITY;
+    return reachedBy(this.quorum, times);
   }
 
   /** The same, counted once per event: what has come since makes it newer only. */
@@ -181,10 +199,10 @@ export class Leader {
    */
   advanceCommit(): void {
     const { log } = this.replica;
+    if (log.commitIndex >= log.durableIndex) return;
     const matches: number[] = this.selfVotes ? [log.durableIndex] : [];
     for (const progress of this.progress.values()) if (progress.votes) matches.push(progress.match);
-    matches.sort((a, b) => b - a);
-    const index = Math.min(matches[this.quorum - 1] ?? 0, log.durableIndex);
+    const index = Math.min(reachedBy(this.quorum, matches), log.durableIndex);
     if (index <= log.commitIndex || index < this.#establishIndex) return;
     assert(log.epochAt(index) === this.epoch, 'only entries of the own epoch are committed by counting');
     log.commitIndex = index;
@@ -221,7 +239,8 @@ export class Leader {
   }
 
   /** Learners that could become voters now. */
-  levelLearners(): string[] {
+  levelLearners(): readonly string[] {
+    if (this.progress.size === this.voters.length - Number(this.selfVotes)) return NOBODY;
     const result: string[] = [];
     for (const progress of this.progress.values()) {
       if (progress.votes || progress.match + LEVEL_ENTRIES < this.replica.log.commitIndex) continue;
@@ -249,6 +268,8 @@ export class Leader {
     progress.appliedIndex = reply.appliedIndex;
     progress.clock.answered(this.#host.now, reply.clock, reply.boot);
     progress.full = reply.diskFull;
+    if (reply.readsStale && !progress.readsStale) this.#hurried = FRESHNESS_HEARTBEATS;
+    progress.readsStale = reply.readsStale === true;
     if (!reply.success) {
       this.#mismatched(progress, reply);
       return false;
@@ -389,14 +410,15 @@ export class Leader {
         prevEpoch,
         entries,
         commitIndex: log.commitIndex,
-        voters: progress.confirmed ? [] : meta.voters,
-        previousVoters: progress.confirmed ? [] : meta.previousVoters,
+        voters: progress.confirmed ? NOBODY : meta.voters,
+        previousVoters: progress.confirmed ? NOBODY : meta.previousVoters,
         sentAt,
         echo,
         echoBoot,
       },
     });
     progress.lastSentAt = this.#host.now;
+    progress.commitSent = log.commitIndex;
     if (progress.state === 'probe') progress.probeOutstanding = true;
     if (entries.length === 0) return;
     let bytes = 0;
@@ -453,15 +475,34 @@ export class Leader {
     progress.sender.start();
   }
 
+  /** Whether all others lack nothing, so that heartbeats wait for the node's beat, where those of all partitions share a message. */
+  get isAtRest(): boolean {
+    if (!this.serving || this.isPaused || this.gate !== null) return false;
+    const { lastIndex } = this.replica.log;
+    const { now, protocols } = this.#host;
+    for (const other of this.progress.values()) {
+      if (other.match < lastIndex || other.commitSent < lastIndex || other.state !== 'replicate')
+        return false;
+      if (!other.votes || other.readsStale || now - other.lastHeardAt > 2 * BEAT_MS) return false;
+      // One that cannot ask for frequent heartbeats gets them.
+      if (!protocols.speaks(other.replica.node, REST_PROTOCOL)) return false;
+    }
+    return true;
+  }
+
   /** Heartbeats and what has to go on. A heartbeat asks about the newest entry sent, so it also finds what was lost. */
   tick(): void {
+    const isHurried = this.#hurried > 0;
+    if (isHurried) this.#hurried--;
+    const maySend = this.#host.isBeat || !this.isAtRest;
     for (const progress of this.progress.values()) {
       if (progress.state === 'snapshot' && (progress.sender?.tick() ?? true)) {
         progress.closeSender();
         progress.probe();
         this.replica.touch();
       }
-      if (this.#host.now - progress.lastSentAt >= APPEND_IDLE_MS) this.#sendIdle(progress);
+      const isDue = isHurried || this.#host.now - progress.lastSentAt >= APPEND_IDLE_MS;
+      if (maySend && isDue) this.#sendIdle(progress);
       if (progress.waitsForRoom) this.replica.touch();
     }
   }
@@ -519,6 +560,10 @@ export class Progress {
   /** Our own clock, echoed by the newest answer: it was reachable after this. ms */
   contactAt = Number.NEGATIVE_INFINITY;
   lastSentAt = Number.NEGATIVE_INFINITY;
+  /** The commit index of the last append. */
+  commitSent = 0;
+  /** As of its last answer. */
+  readsStale = false;
   lastHeardAt: number;
   /** When it last held more, or asked for more of a snapshot. */
   lastNewsAt: number;

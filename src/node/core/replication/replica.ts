@@ -286,6 +286,9 @@ export class Replica {
   }
 }
 
+/** A replica asks for frequent heartbeats for so long after a stale read, ms. */
+const WANTED_MS = 60_000;
+
 /** Times that wait for their index to be decided. */
 const WAITING_MAX = 64;
 
@@ -299,6 +302,18 @@ const WAITING_MAX = 64;
 export class Freshness {
   #at = Number.NEGATIVE_INFINITY;
   readonly #waiting: { index: number; at: number }[] = [];
+  #wantedUntil = Number.NEGATIVE_INFINITY;
+
+  /** A stale read has come. Returns whether it is the first for long. */
+  want(now: number): boolean {
+    const isFirst = !this.isWanted(now);
+    this.#wantedUntil = now + WANTED_MS;
+    return isFirst;
+  }
+
+  isWanted(now: number): boolean {
+    return now < this.#wantedUntil;
+  }
 
   /** A state with all up to `index` has what was acknowledged before `at`, ms of the own clock. */
   told(index: number, at: number): void {

@@ -355,6 +355,11 @@ export class WritePath {
 
   // ---------------------------------------------------------------- deadlines and the end
 
+  /** Nobody waits but for an entry of the log. */
+  get isIdle(): boolean {
+    return this.#held.length + this.#all.length + this.#timeWaiters.length === 0 && this.throttle === null;
+  }
+
   /** Ends what is past its deadline. */
   tick(): void {
     const { now } = this.#host;

@@ -87,6 +87,10 @@ export class ScrubRound {
     return this.#asked;
   }
 
+  get isIdle(): boolean {
+    return !this.#running && this.#asked === null && this.#condemned.length === 0;
+  }
+
   tick(): void {
     if (this.#running) this.#watch();
     if (this.#running) return;

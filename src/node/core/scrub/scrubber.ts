@@ -169,6 +169,10 @@ export class ReplicaScrubs {
     );
   }
 
+  get isIdle(): boolean {
+    return this.#scrubber?.isRunning !== true;
+  }
+
   tick(): void {
     const scrubber = this.#scrubber;
     const { host } = this.#replica;

@@ -53,8 +53,16 @@ function applyWrite(command: Command, index: number, epoch: number, values: Valu
 
 /** Carries out all commands of a batch or none. */
 function applyBatch(items: readonly KeyCommand[], index: number, epoch: number, values: Values): WriteResult {
+  if (!items.some(depends)) {
+    // Runs are such batches, and most of all writes.
+    for (const item of items) {
+      const decision = decide(item, index, epoch, null);
+      if (decision.kind === 'write') values.write(item.key, decision.stored);
+    }
+    return { kind: 'applied', index, epoch, counter: null };
+  }
   const decisions = items.map((item) => decide(item, index, epoch, currentFor(item, values)));
-  const result = resultOfBatch(items, decisions, index, epoch);
+  const result = resultOfBatch(decisions, index, epoch);
   if (result.kind !== 'applied') return result;
   for (const [at, decision] of decisions.entries())
     if (decision.kind === 'write') values.write(items[at]!.key, decision.stored);
@@ -158,12 +166,7 @@ function resultOf(decision: Decision, index: number, epoch: number): WriteResult
 }
 
 /** The result of a batch: applied only if no condition fails and nothing is refused. */
-function resultOfBatch(
-  items: readonly KeyCommand[],
-  decisions: readonly Decision[],
-  index: number,
-  epoch: number,
-): WriteResult {
+function resultOfBatch(decisions: readonly Decision[], index: number, epoch: number): WriteResult {
   if (decisions.some(({ kind }) => kind === 'condition')) {
     const results = decisions.map((decision): ItemResult => {
       const failed = decision.kind === 'condition';
@@ -173,9 +176,13 @@ function resultOfBatch(
   }
   const refused = decisions.find((decision) => decision.kind === 'refused');
   if (refused !== undefined) return refused;
-  const applied = { kind: 'applied', index, epoch, counter: null } as const;
-  if (!items.some(depends)) return applied;
-  return { ...applied, items: decisions.map((decision) => itemOf(decision, index)) };
+  return {
+    kind: 'applied',
+    index,
+    epoch,
+    counter: null,
+    items: decisions.map((decision) => itemOf(decision, index)),
+  };
 }
 
 function itemOf(decision: Decision, index: number): ItemResult {

@@ -39,6 +39,7 @@ import {
 } from './layout.ts';
 import { entryOf, type ReplicaLog } from './log.ts';
 import { type KeyEffect, outcomeOf, outcomeRow } from './outcomes.ts';
+import { Overlay, type Writes } from './overlay.ts';
 import { encodeResult, openResult, type WriteResult } from './result.ts';
 import type { SaltSets } from './salt-sets.ts';
 import type { StoreEffect, StoreRead } from './store-queue.ts';
@@ -70,11 +71,6 @@ export interface MachineState {
   readonly checkpointIndex: number;
 }
 
-interface Written {
-  readonly stored: StoredValue | null;
-  readonly index: number;
-}
-
 interface Fetch {
   /** Its key was written meanwhile. */
   stale: boolean;
@@ -104,8 +100,7 @@ export class Machine {
   /** What the entry that is being decided has written, if it does not say so by itself. */
   #effects: KeyEffect[] | null = null;
   readonly #hooks: MachineHooks;
-  /** Decided writes by user key (latin1) that the store has not finished. */
-  readonly #overlay = new Map<string, Written>();
+  readonly #overlay = new Overlay();
   /** Values fetched for undecided writes; without their bytes, unless these were wanted. Null: absent. */
   readonly #bases = new Map<string, StoredValue | null>();
   /** Undecided entries that need a value, by its key. A hint: a wrong count costs a fetch, never a wrong value. */
@@ -117,14 +112,12 @@ export class Machine {
   };
   /** Results by row (latin1) that the store has not finished; null: released. */
   readonly #results = new Map<string, { readonly result: WriteResult | null; readonly index: number }>();
-  /** Writes decided since the last batch was handed to the store. */
-  #dirtyValues = new Map<string, { row: Uint8Array; stored: StoredValue | null }>();
+  /** Rows of other tables since the last batch was handed to the store. */
   #dirtyRows: StoreWrite[] = [];
-  /** Bytes of the values among them, also of those that were overwritten since. */
+  /** Bytes of the values since then, also of those that were overwritten since. */
   #dirtyBytes = 0;
   #dirtyResults: string[] = [];
   #earliestExpiry = Number.POSITIVE_INFINITY;
-  #batchesInFlight = 0;
   #handedIndex: number;
   #waiting = false;
   #closed = false;
@@ -225,7 +218,7 @@ export class Machine {
   }
 
   #isKnown(name: string, key: Uint8Array, whole: boolean): boolean {
-    if (this.#overlay.has(name)) return true;
+    if (this.#overlay.get(name) !== undefined) return true;
     const base = this.#bases.get(name);
     if (base !== undefined && (!whole || base === null || base.value !== NO_BYTES)) return true;
     this.#fetch(name, key, whole);
@@ -357,7 +350,11 @@ export class Machine {
     }
   }
 
-  /** The earliest time at which a value that was written since the last call expires; Infinity: there is none. */
+  /** The earliest time at which a value expires that was written since this was last taken; Infinity: there is none. */
+  get earliestExpiry(): number {
+    return this.#earliestExpiry;
+  }
+
   takeEarliestExpiry(): number {
     const earliest = this.#earliestExpiry;
     this.#earliestExpiry = Number.POSITIVE_INFINITY;
@@ -366,11 +363,11 @@ export class Machine {
 
   #writeValue(key: Uint8Array, stored: StoredValue | null): void {
     const name = toLatin1(key);
-    this.#overlay.set(name, { stored, index: this.mark.index });
-    const fetch = this.#fetching.get(name);
+    const write = { key, stored };
+    this.#overlay.set(name, write);
+    const fetch = this.#fetching.size === 0 ? undefined : this.#fetching.get(name);
     if (fetch !== undefined) fetch.stale = true;
-    this.#effects?.push({ key, stored });
-    this.#dirtyValues.set(name, { row: key, stored });
+    this.#effects?.push(write);
     this.#dirtyBytes += stored?.value.byteLength ?? 0;
     this.#hooks.wrote(key.byteLength + (stored?.value.byteLength ?? 0));
     if (stored === null || stored.expiresAt === 0) return;
@@ -389,17 +386,19 @@ export class Machine {
 
   // ---------------------------------------------------------------- writes to the store
 
-  /** Hands what was decided to the store, unless a batch is in flight already: then it goes with the next one. */
-  flush(): void {
-    if (this.#batchesInFlight === 0 && this.#handedIndex < this.mark.index) this.#writeBatch(false);
+  /** Hands what was decided to the store, unless a batch is in flight already: then it goes with the next one. Returns whether it did. */
+  flush(): boolean {
+    const isDue = this.#overlay.batches === 0 && this.#handedIndex < this.mark.index;
+    if (isDue) this.#writeBatch(false);
+    return isDue;
   }
 
   /**
    * The same, if it is worth a batch. Nobody waits for the store: reads look into the overlay first, and a crash finds what
-   * is missing in the WAL. So what little there is waits for more, until the next tick.
+   * is missing in the WAL. So what little there is waits for more, until a tick.
    */
   flushIfLarge(): void {
-    const rows = this.#dirtyValues.size + this.#dirtyRows.length;
+    const rows = this.#overlay.waiting + this.#dirtyRows.length;
     if (rows >= BATCH_ROWS_MIN || this.#dirtyBytes >= BATCH_BYTES_MIN) this.flush();
   }
 
@@ -427,55 +426,54 @@ export class Machine {
 
   #writeBatch(withDedup: boolean): void {
     const mark = this.mark;
-    const values = this.#dirtyValues;
+    const values = this.#overlay.take();
     this.#pushRow(TABLE_OUTCOMES, NO_BYTES, this.outcomes.coverage(mark.index));
     this.#pushRow(TABLE_META, NO_BYTES, encodeApplied(mark, this.salts.encoded));
     if (withDedup) this.#pushRow(TABLE_DEDUP, NO_BYTES, this.dedup.encode(mark.index));
     const batch = this.#dirtyRows;
     const results = this.#dirtyResults;
-    this.#dirtyValues = new Map();
     this.#dirtyRows = [];
     this.#dirtyResults = [];
     this.#dirtyBytes = 0;
-    for (const { row, stored } of values.values()) {
+    for (const { key: row, stored } of values.values()) {
       const key = this.keyOf(TABLE_VALUES, row);
       batch.push({ key, value: stored === null ? null : encodeValue(row, stored) });
     }
     this.#handedIndex = mark.index;
-    this.#batchesInFlight++;
     this.#hooks.store({
       kind: 'write',
       batch,
-      done: (error) => this.#written(error, mark.index, values.keys(), results, withDedup),
+      done: (error) => this.#written(error, mark.index, values, results, withDedup),
     });
   }
 
   #written(
     error: DiskError | null,
     index: number,
-    names: Iterable<string>,
+    values: Writes,
     results: readonly string[],
     withDedup: boolean,
   ): void {
     if (this.#closed) return;
-    this.#batchesInFlight--;
     if (error !== null) throw error;
-    assert(index >= this.appliedIndex, 'batches finish in order');
+    this.#overlay.finish(values);
     this.appliedIndex = index;
     if (withDedup) this.checkpointIndex = index;
-    for (const name of names) {
-      const written = this.#overlay.get(name);
-      if (written === undefined || written.index > index) continue;
-      this.#overlay.delete(name);
-      if (this.#needed.has(name)) this.#bases.set(name, withoutBytes(written.stored));
-      else this.#bases.delete(name);
-    }
+    if (this.#needed.size + this.#bases.size > 0) this.#keepNeeded(values);
     for (const name of results) {
       const result = this.#results.get(name);
       if (result !== undefined && result.index <= index) this.#results.delete(name);
     }
     this.#hooks.applied(index);
     this.flushIfLarge();
+  }
+
+  /** Values have left the overlay: what was fetched of their keys is outdated, and undecided entries may count on them. */
+  #keepNeeded(values: Writes): void {
+    for (const [name, { stored }] of values) {
+      if (this.#needed.has(name)) this.#bases.set(name, withoutBytes(stored));
+      else this.#bases.delete(name);
+    }
   }
 
   // ---------------------------------------------------------------- reads

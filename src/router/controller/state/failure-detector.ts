@@ -6,7 +6,7 @@
  * Source: Hayashibara et al., The phi Accrual Failure Detector, SRDS 2004; phi with a logistic normal tail as in Akka.
  */
 import { assert } from '../../../common/errors.ts';
-import { HEARTBEAT_MS, PHI_THRESHOLD, SUSPECT_FLOOR_MS } from '../../../common/limits.ts';
+import { HEARTBEAT_MS, PHI_THRESHOLD, PULSE_MS, SUSPECT_FLOOR_MS } from '../../../common/limits.ts';
 
 const DETECTOR_DEFAULTS = {
   phiThreshold: PHI_THRESHOLD,
@@ -47,14 +47,20 @@ interface Watched {
 /** Deviation is never taken below this share of a heartbeat: a very regular node is not suspected for one late beat. */
 const DEVIATION_MIN_MS = HEARTBEAT_MS / 2;
 
+/** A pulse that takes longer than this, ms, is late. */
+const PULSE_MS_MAX = PULSE_MS + 50;
+
 /** Watches nodes. Times are monotonic ms given by the caller. */
 export class FailureDetector {
   readonly #options: DetectorOptions;
   readonly #nodes = new Map<string, Watched>();
   #tickedAt: number | null = null;
+  /** A longer gap before the next tick is a stall. */
+  #gapMsMax: number;
 
   constructor(options: Partial<DetectorOptions> = {}) {
     this.#options = { ...DETECTOR_DEFAULTS, ...options };
+    this.#gapMsMax = this.#options.stallMs;
     assert(this.#options.window >= 2, 'the detector window holds at least two intervals');
   }
 
@@ -91,7 +97,7 @@ export class FailureDetector {
   heartbeat(now: number, node: string): void {
     const watched = this.#nodes.get(node);
     if (watched === undefined || !watched.connected) return;
-    const stalled = this.#tickedAt !== null && now - this.#tickedAt > this.#options.stallMs;
+    const stalled = this.#tickedAt !== null && now - this.#tickedAt > this.#gapMsMax;
     if (watched.heardAt !== null && !watched.tainted && !stalled) {
       // A long silence is kept at the floor: one stall must not blunt the detector for a whole window.
       watched.intervals.push(Math.min(now - watched.heardAt, this.#options.floorMs));
@@ -105,13 +111,25 @@ export class FailureDetector {
   tick(now: number): void {
     const gap = this.#tickedAt === null ? 0 : now - this.#tickedAt;
     this.#tickedAt = now;
-    if (gap <= this.#options.stallMs) return;
+    if (gap <= this.#gapMsMax) return;
     for (const watched of this.#nodes.values()) {
       watched.since = Math.min(now, watched.since + gap);
       watched.disconnectedAt = Math.min(now, watched.disconnectedAt + gap);
       if (watched.heardAt !== null) watched.heardAt = Math.min(now, watched.heardAt + gap);
       watched.tainted = true;
     }
+  }
+
+  /** Says whether the next tick may be a pulse away; only while all nodes that are alive are fresh. */
+  expectRareTicks(areRare: boolean): void {
+    this.#gapMsMax = Math.max(this.#options.stallMs, areRare ? PULSE_MS_MAX : 0);
+  }
+
+  /** Whether a node was heard of within a pulse: one more of silence leaves it below the floor. */
+  isFresh(now: number, node: string): boolean {
+    const watched = this.#nodes.get(node);
+    const freshMs = Math.min(PULSE_MS_MAX, this.#options.floorMs - PULSE_MS_MAX);
+    return watched?.connected === true && now - watched.heardAt! <= freshMs;
   }
 
   /** Returns the verdict on a watched node. */

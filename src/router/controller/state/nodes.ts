@@ -176,6 +176,17 @@ export class NodeRegistry {
     return changed;
   }
 
+  /** Whether no verdict can change for the worse within a pulse. */
+  isCalm(now: number): boolean {
+    for (const [node, { alive }] of this.#verdicts)
+      if (alive && !this.#detector.isFresh(now, node)) return false;
+    return true;
+  }
+
+  expectRareTicks(areRare: boolean): void {
+    this.#detector.expectRareTicks(areRare);
+  }
+
   /** For how long a node has been dead, ms; 0: it is not. */
   deadFor(now: number, id: string): number {
     const since = this.#deadSince.get(id);

@@ -63,6 +63,9 @@ export const CONTROLLER_DEFAULTS = {
   drainMax: 16,
   /** Before a failed read of the store is repeated. */
   storeRetryMs: 1_000,
+  /** Nothing has been done for this long before ticks become rare. */
+  // Longer than `settleMs` and `balanceAfterMs`: what follows a change is not delayed.
+  restAfterMs: 4_000,
   /** Keys in one compare-and-swap while the cluster is formed (etcd allows 128 operations). */
   bootstrapChunk: 100,
 };
