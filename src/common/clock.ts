@@ -11,7 +11,7 @@ export interface Clock {
   random(): number;
   /** Runs something once, `delayMs` from now. The function that it returns prevents that. */
   after(delayMs: number, run: () => void): () => void;
-  /** Runs something when the present event has been handled, with the promises that it has settled. */
+  /** Runs something as soon as the present event has been handled, before any other. */
   soon(run: () => void): void;
 }
 

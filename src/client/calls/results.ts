@@ -10,7 +10,7 @@ export interface Receipt {
   /** Epoch of the write; 0 if it was applied by an earlier attempt so far back that its leader has forgotten it. */
   readonly epoch: number;
   /**
-   * Index of the write in its partition's log; grows with every write of the partition. If it was not applied, the version
+   * Index of the write in its partition's log; grows with every write of the key, and concurrent writes of other keys may share it. If it was not applied, the version
    * of the value that was there, 0 for none. 0 also of an `add` that a sub-counter of a salted counter has taken: it wrote no version of
    * its key, that a condition could name.
    */

@@ -11,6 +11,7 @@ import { settle, useVirtualTime } from '../../../test/support/doubles/virtual-ti
 import { clientFor, endOf } from '../../../test/support/fixtures/client-fixtures.ts';
 import type { RingkeepError } from '../../common/errors.ts';
 import { CLIENT_AT_ONCE, REQUEST_TIMEOUT_MS } from '../../common/limits.ts';
+import { callsOf } from '../../wire/protocol/index.ts';
 import type { RingkeepClient } from '../api/client.ts';
 import type { ConnectOptions } from '../api/connect-options.ts';
 
@@ -32,7 +33,8 @@ function setUp(options: Partial<ConnectOptions> = {}) {
     const reply =
       request.keyspace === 'full' ? refusal(request, 'DISK_FULL') : model.execute(request, session.clientId);
     if (reply.failure?.code === 'SESSION_TIME') session.reply(reply);
-    else due.push(() => session.reply(reply));
+    // A run takes as long as its calls would.
+    else due.push(...times(callsOf(request) - 1, () => () => {}), () => session.reply(reply));
   };
   const db = clientFor(new ScriptedNetwork().add(router).transport, 'router:1', options);
   /** Resolves with how many calls have ended in which way, after `ms` at the latest. */

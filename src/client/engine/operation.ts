@@ -78,8 +78,8 @@ export class Operation implements SequencedWrite, Answered {
   hedgeOf: Operation | null = null;
   /** Of a run: the calls that it carries (runs.ts). */
   members: readonly Operation[] | null = null;
-  /** Of a run: its attempts only ask whether an earlier one has taken effect. */
-  isInquiry = false;
+  /** Of a run: above 0, its attempts only ask whether an earlier one has taken effect, by a check of the key of this call, from 1. */
+  inquiries = 0;
   /** Of a call that is carried. */
   run: Operation | null = null;
   /** Attempts sent under the current sequence. */
@@ -121,6 +121,10 @@ export class Operation implements SequencedWrite, Answered {
   /** The calls that it keeps a server busy with; a watch only waits. */
   get load(): number {
     return this.members?.length ?? (this.spec.kind === 'watch' ? 0 : 1);
+  }
+
+  get isInquiry(): boolean {
+    return this.inquiries > 0;
   }
 
   /** A second one may be asked when the first one takes long. */

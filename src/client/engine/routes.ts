@@ -3,7 +3,7 @@
  * routers (routed.ts) or straight to the leaders (direct.ts).
  */
 
-import { RingkeepError } from '../../common/errors.ts';
+import type { RingkeepError } from '../../common/errors.ts';
 import type { ClusterFacts } from './cluster-view.ts';
 import type { Dialer } from './dialer.ts';
 import type { ClientReporter } from './events.ts';
@@ -56,44 +56,4 @@ export interface RoutesHost {
 /** Returns whether a connection's end speaks against the client and not against that one endpoint: no other try makes sense. */
 export function isFatal(error: RingkeepError): boolean {
   return error.code === 'VERSION_MISMATCH' || error.code === 'WRONG_CLUSTER';
-}
-
-interface Waiter {
-  readonly deadline: number;
-  readonly resolve: () => void;
-  readonly reject: (error: RingkeepError) => void;
-}
-
-/** Those who wait for routes to be ready (`db.ready()`), without a timer each: the runner's sweep serves them. */
-export class ReadyWaiters {
-  #waiters: Waiter[] = [];
-
-  get size(): number {
-    return this.#waiters.length;
-  }
-
-  /** Resolves with `resolveAll`; rejects with `rejectAll`, or UNAVAILABLE at `deadline` (monotonic ms). */
-  wait(deadline: number): Promise<void> {
-    return new Promise((resolve, reject) => {
-      this.#waiters.push({ deadline, resolve, reject });
-    });
-  }
-
-  resolveAll(): void {
-    for (const waiter of this.#waiters.splice(0)) waiter.resolve();
-  }
-
-  rejectAll(error: RingkeepError): void {
-    for (const waiter of this.#waiters.splice(0)) waiter.reject(error);
-  }
-
-  /** Rejects those whose time is over, with what keeps the cluster from being reached, if that is known. */
-  expire(now: number, trouble: RingkeepError | null): void {
-    const due = this.#waiters.filter((waiter) => now >= waiter.deadline);
-    if (due.length === 0) return;
-    this.#waiters = this.#waiters.filter((waiter) => now < waiter.deadline);
-    const text = trouble === null ? 'no answer in time' : trouble.message;
-    const error = new RingkeepError('UNAVAILABLE', text, 'not_applied', { cause: trouble ?? undefined });
-    for (const waiter of due) waiter.reject(error);
-  }
 }

@@ -25,9 +25,10 @@ import { Hedging, isOverdue, isSlow } from './hedging.ts';
 import { HotKeys } from './hot-keys.ts';
 import type { Lane } from './lane.ts';
 import { attemptTimeMs, Operation } from './operation.ts';
+import { ReadyWaiters } from './ready-waiters.ts';
 import { RetryBudget, type RetryOptions, retryClass } from './retry-policy.ts';
 import { RoutedRoutes } from './routed.ts';
-import { ReadyWaiters, type Routes, type RoutesHost } from './routes.ts';
+import type { Routes, RoutesHost } from './routes.ts';
 import { fateOf, Gatherer, replyFor } from './runs.ts';
 import { TRACE_CHANNELS, traced } from './tracing.ts';
 
@@ -413,7 +414,7 @@ export class OperationRunner {
       const passing = retryClass(error.code) === 'never' ? null : error;
       for (const call of this.#endRun(run)) this.#goAlone(call, passing);
     } else if (fate === 'inquiry') {
-      run.isInquiry = true;
+      run.inquiries += 1;
       run.lane = null;
       this.#dispatch(run, this.#clock.now());
     }
@@ -423,6 +424,8 @@ export class OperationRunner {
   /** Sends a call whose run has had no effect: at once, or after the pause that a passing trouble asks for. */
   #goAlone(call: Operation, trouble: RingkeepError | null): void {
     call.attempt = trouble === null ? 0 : call.run!.attempt;
+    // What a burst has added to its time was given to the run.
+    call.deadline = call.run!.deadline;
     call.run = null;
     this.#inFlight.add(call);
     if (this.#destroyed) this.#failWith(call, 'CLOSED', 'the client was closed');

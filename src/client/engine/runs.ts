@@ -4,7 +4,7 @@
  * No call fails because of another: a run that is refused falls apart, and its calls go alone.
  * INVARIANT: a run of writes falls apart only when no attempt of it can take effect any more. Where that is unknown, an *inquiry* settles
  * it: a check under the run's sequence, which every protocol version knows. Deduplication decides only the first of the two.
- * INVARIANT: no key comes twice in a run, and writes of a partition leave in the order of their calls.
+ * INVARIANT: no key comes twice in a run, and gathered writes of one partition and keyspace leave in the order of their calls.
  */
 import { hashOfKey } from '../../common/bytes.ts';
 import type { Clock } from '../../common/clock.ts';
@@ -13,7 +13,7 @@ import { RUN_BYTES_TARGET, RUN_OPERATIONS_MAX } from '../../common/limits.ts';
 import type { BatchItem, Condition, Reply, Request } from '../../wire/protocol/index.ts';
 import { createSpec, unexpected } from '../calls/index.ts';
 import { Operation } from './operation.ts';
-import { retryClass } from './retry-policy.ts';
+import { isLostForGood, retryClass } from './retry-policy.ts';
 
 /** The deadlines of a run's calls lie within this, ms; it has the last of them. */
 const DEADLINE_SPREAD_MS = 10;
@@ -186,10 +186,11 @@ function itemOf({ spec: { key, put } }: Operation): BatchItem {
 }
 
 /** Puts what a run asks for into the request of its attempt. */
-export function completeRun(request: Request, { members, isWrite, isInquiry }: Operation): Request {
+export function completeRun(request: Request, { members, isWrite, inquiries }: Operation): Request {
   if (!isWrite) request.gets = { keys: members!.map(({ spec }) => spec.key) };
-  else if (!isInquiry) request.batch = { items: members!.map(itemOf), run: true };
+  else if (inquiries === 0) request.batch = { items: members!.map(itemOf), run: true };
   else {
+    request.key = members![inquiries - 1]!.spec.key;
     request.batch = {
       items: [{ key: request.key, operation: 'check', check: {}, condition: ANY_CONDITION }],
     };
@@ -215,8 +216,14 @@ const OF_ALL: ReadonlySet<ErrorCode> = new Set([
 ]);
 
 /** Decides on a run after a failed attempt: it falls `apart`, goes on as an `inquiry`, or is judged `whole` like any operation. */
-export function fateOf(run: Operation, { code, outcome }: RingkeepError): 'apart' | 'inquiry' | 'whole' {
-  if (run.isInquiry || OF_ALL.has(code) || (run.isWrite && outcome !== 'not_applied')) return 'whole';
+export function fateOf(run: Operation, error: RingkeepError): 'apart' | 'inquiry' | 'whole' {
+  const { code, outcome } = error;
+  if (run.isInquiry) {
+    // That key cannot be checked; the next one may.
+    const isOfKey = code === 'COUNTER_SALTED' || isLostForGood(error);
+    return isOfKey && run.inquiries < run.members!.length ? 'inquiry' : 'whole';
+  }
+  if (OF_ALL.has(code) || (run.isWrite && outcome !== 'not_applied')) return 'whole';
   if (!run.maybeApplied) return 'apart';
   return retryClass(code) === 'never' ? 'inquiry' : 'whole';
 }

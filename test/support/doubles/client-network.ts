@@ -7,7 +7,7 @@
 
 import { assert, RingkeepError } from '../../../src/common/errors.ts';
 import { partitionOf } from '../../../src/common/hash.ts';
-import { PROTOCOL_MAX } from '../../../src/common/limits.ts';
+import { PROTOCOL_MAX, RUN_OPERATIONS_MAX } from '../../../src/common/limits.ts';
 import type { AckLevel, NodeRecord, PartitionRecord, Topology } from '../../../src/common/topology.ts';
 import type { Connector, RequestStreamHandlers, WatchHandlers } from '../../../src/wire/protocol/contract.ts';
 import { NO_DETAILS } from '../../../src/wire/protocol/failure.ts';
@@ -282,11 +282,23 @@ export class StoreModel {
     switch (request.operation) {
       case 'get':
         return this.#get(request);
+      case 'gets': {
+        const { keys } = request.gets!;
+        this.#checkRun(request, keys);
+        const values = keys.map((key) => this.#get({ ...request, key }).value!);
+        return { id: request.id, end: true, result: 'values', values: { values } };
+      }
       case 'scan':
         throw new Error('the model has no pages');
       default:
         return this.#write(request, request.clientId.length > 0 ? toHex(request.clientId) : clientId);
     }
+  }
+
+  #checkRun(request: Request, keys: readonly Uint8Array[]): void {
+    assert(keys.length <= RUN_OPERATIONS_MAX, 'a run is bounded');
+    const isHome = (key: Uint8Array) => partitionOf(key, this.partitions) === this.#partition(request);
+    assert(keys.every(isHome), 'the keys of a run have one partition');
   }
 
   #partition(request: Request): number {
@@ -351,6 +363,7 @@ export class StoreModel {
   }
 
   #apply(request: Request): Reply {
+    if (request.batch?.run) return this.#applyRun(request, request.batch.items);
     if (request.batch) return this.#applyBatch(request, request.batch.items);
     const name = this.#name(request, request.key);
     const current = this.values.get(name)?.version ?? 0;
@@ -362,6 +375,18 @@ export class StoreModel {
     return this.#receipt(request, this.#version, this.#effect(name, request), false);
   }
 
+  /** Each call of a run counts as a write. Its receipt has no items. */
+  #applyRun(request: Request, items: readonly BatchItem[]): Reply {
+    const keys = items.map(({ key }) => key);
+    this.#checkRun(request, keys);
+    if (new Set(keys.map(toHex)).size < keys.length) return refusal(request, 'INVALID_ARGUMENT');
+    this.logTime += 1;
+    this.#version += 1;
+    this.applied += items.length;
+    for (const item of items) this.#effect(this.#name(request, item.key), item);
+    return this.#receipt(request, this.#version, 0, false);
+  }
+
   /** All of it or nothing, judged by what was there before. */
   #applyBatch(request: Request, batch: readonly BatchItem[]): Reply {
     const current = batch.map(({ key }) => this.values.get(this.#name(request, key))?.version ?? 0);
@@ -369,7 +394,7 @@ export class StoreModel {
     this.logTime += 1;
     this.#version += 1;
     const isRefused = failed.includes(true);
-    if (!isRefused) this.applied += 1;
+    if (!isRefused && batch.some(({ operation }) => operation !== 'check')) this.applied += 1;
     const items = batch.map((item, at) => {
       if (isRefused)
         return { conditionFailed: failed[at]!, version: failed[at] ? current[at]! : 0, counter: 0 };
