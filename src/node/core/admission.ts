@@ -252,7 +252,7 @@ export function partitionFor({ scan, watch, key }: Request, partitions: number):
 
 /** Whether a request is a run with a key of another partition than `home`. */
 export function strays({ batch, gets }: Request, home: number, partitions: number): boolean {
-  if (gets) return gets.keys.some((key) => partitionOf(key, partitions) !== home);
+  if (gets?.keys.some((key) => partitionOf(key, partitions) !== home)) return true;
   return batch?.run === true && batch.items.some(({ key }) => partitionOf(key, partitions) !== home);
 }
 

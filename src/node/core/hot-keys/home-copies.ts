@@ -161,6 +161,11 @@ export class HomeCopies {
     if (this.#keys.size === 0) return false;
     const keys = touchedKeys(proposal.command).flatMap((key) => this.#find(key) ?? []);
     if (keys.every(isOpen)) return false;
+    if (proposal.handle.calls > 1) {
+      // A copy that does not answer would hold up all its other keys. Its client sends them one by one.
+      this.#replica.refuse(proposal.handle, 'BATCH_TOO_LARGE', 'a key with copies is written in no run');
+      return true;
+    }
     if (keys.some(({ waitingWrites }) => waitingWrites >= WAITING_MAX)) {
       this.#replica.refuse(proposal.handle, 'OVERLOADED', 'too many writes of a key wait for its copies', 50);
       return true;

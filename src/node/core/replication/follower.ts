@@ -22,6 +22,7 @@ import {
   decodeEntry,
   type Entry,
   entryOf,
+  keyCommands,
   type LogItem,
   type MachineState,
   peekEntry,
@@ -225,7 +226,7 @@ export class Follower {
       const mayBeOwn = item.answered || (item.lsn === 0 && item.epoch === meta.ledEpoch);
       if (!mayBeOwn) continue;
       const entry = entryOf(item);
-      if (entry.ack === 'leader' && !survived(entry)) lost++;
+      if (entry.ack === 'leader' && !survived(entry)) lost += keyCommands(entry.command).length;
     }
     if (lost > 0) this.#replica.event('warn', 'leader_writes_lost', { lost });
   }

@@ -155,6 +155,46 @@ describe('the state machine', () => {
     expect(bench.results[2]).toEqual({ kind: 'refused', code: 'NOT_A_COUNTER' });
   });
 
+  it('keeps a value known while undecided entries need it, as the store has it by then', () => {
+    const appendIncrement = (): void => {
+      bench.machine.prefetch(increment('n', 1n));
+      bench.append(increment('n', 1n));
+    };
+    for (let at = 0; at < 3; at++) appendIncrement();
+    bench.store();
+    for (let index = 1; index <= 3; index++) {
+      bench.machine.advance(bench.log, index);
+      bench.machine.flush();
+      bench.store();
+    }
+    expect(bench.results).toMatchObject([{ counter: 1n }, { counter: 2n }, { counter: 3n }]);
+    expect(bench.reads).toBe(1);
+    // Nothing is kept beyond that.
+    appendIncrement();
+    expect(bench.reads).toBe(2);
+  });
+
+  it('fetches the bytes of a known value for a touch, which writes them anew', () => {
+    const touch = { kind: 'touch', key: key('a'), expiresAt: 0, condition: NO_CONDITION } as const;
+    bench.append(put('a', 'one'));
+    bench.advance();
+    bench.machine.prefetch(touch);
+    bench.append(touch);
+    bench.machine.flush();
+    bench.store();
+    bench.advance();
+    bench.store();
+    expect([bench.results.length, bench.read('a')]).toEqual([2, 'one']);
+  });
+
+  it('asks at once for what the next entries lack when it has to wait for one', () => {
+    for (const name of 'abc') bench.append(increment(name, 1n));
+    bench.advance();
+    expect(bench.reads).toBe(3);
+    bench.store();
+    expect([bench.results.length, bench.reads]).toEqual([3, 3]);
+  });
+
   it('reports damage instead of serving a bad value', () => {
     bench.append(put('a', 'one'));
     bench.advance();
