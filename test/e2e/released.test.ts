@@ -25,6 +25,21 @@ const { applied } = await db.batch([{ type: 'increment', key: 'n', delta: 2 }], 
 const refused = await db.increment('ka').catch(({ code }) => code);
 console.log(JSON.stringify([applied, refused, await db.get('n', { read: 'quorum' }), await db.count('k'), new Set(told).size]));
 await client.close();`;
+/** Writes and reads many keys at once, and prints whether writes have shared a version: only those of a run do. */
+const BURST = `
+import assert from 'node:assert';
+import { connect } from 'ringkeep';
+const [url, mode, name, step] = process.argv.slice(1);
+const client = connect(url, { mode, requestTimeoutMs: 60_000 });
+const db = client.keyspace(name);
+const keys = Array.from({ length: 600 }, (_, at) => 'k' + at);
+if (step === 'write') {
+  await db.putMany(keys.map((key) => [key, 'first']));
+  const receipts = await Promise.all(keys.map((key, at) => (at % 7 ? db.put(key, at, { ack: 'all' }) : db.delete(key, { ack: 'all' }))));
+  console.log(new Set(receipts.map(({ partition, version }) => partition + ' ' + version)).size < keys.length);
+}
+assert.deepStrictEqual(await db.getMany(keys), keys.map((_, at) => (at % 7 ? at : undefined)));
+await client.close();`;
 
 let project: string;
 let released: string;
@@ -40,7 +55,15 @@ async function inBoth(...args: string[]): Promise<[string, string]> {
   return [await runIn(released, process.execPath, args), await runIn(ROOT, process.execPath, args)];
 }
 
+function burst(build: string, ...args: string[]): Promise<string> {
+  return runIn(build, process.execPath, ['--input-type=module', '-e', BURST, ...args]);
+}
+
 async function expectBothServed(url: string, keyspace: string): Promise<void> {
+  for (const mode of ['routed', 'direct']) {
+    await burst(ROOT, url, mode, `${keyspace}-${mode}`, 'write');
+    await burst(released, url, mode, `${keyspace}-${mode}`, 'read');
+  }
   for (const mode of ['routed', 'direct'])
     for (const printed of await inBoth('--input-type=module', '-e', PROGRAM, url, mode))
       expect(JSON.parse(printed)).toEqual([true, 'NOT_A_COUNTER', 2, 8, 8]);
@@ -83,5 +106,25 @@ it('serves both builds in a cluster of both, while each process changes to the o
   const load = await underLoad(cluster, PARTITIONS, change, { requestTimeoutMs: 60_000 });
   expect([...load.failures]).toEqual([]);
   await expectBothServed(cluster.url, 'after');
+  await expectEqualReplicas(cluster, PARTITIONS);
+});
+
+it('goes back to the released build with runs in the log', { timeout: 300_000 }, async () => {
+  const cluster = await prepareCluster({ partitions: PARTITIONS });
+  let isBack = false;
+  for (const member of cluster.processes)
+    member.surround((launch) =>
+      isBack ? { ...launch, args: launch.args.with(0, join(released, 'bin/ringkeep.js')) } : launch,
+    );
+  await cluster.start();
+  await cluster.whenHealthy();
+  expect(await burst(ROOT, cluster.url, 'routed', 'runs', 'write')).toBe('true\n');
+  // No checkpoint is made: the runs are in the log that the released build recovers from.
+  await Promise.all(cluster.processes.map((member) => member.kill('SIGKILL')));
+  isBack = true;
+  await cluster.start();
+  await cluster.whenHealthy();
+  for (const build of [released, ROOT]) await burst(build, cluster.url, 'direct', 'runs', 'read');
+  expect(await burst(ROOT, cluster.url, 'routed', 'runs', 'write')).toBe('false\n');
   await expectEqualReplicas(cluster, PARTITIONS);
 });

@@ -108,6 +108,17 @@ describe('routing', () => {
       expect(sessions[0]?.peer).toMatchObject({ protocol: 1, hello: { protocolMin: 1, protocolMax: 1 } });
   });
 
+  it('hands no run to a node of protocol 4, and tells its client to take it apart', async () => {
+    const { n1, client } = await start(answer, { protocolMax: 4 });
+    const key = keyOf(0);
+    const batch = { items: [{ key, operation: 'delete' as const, delete: {} }], run: true };
+    client.session.send(put(1, 0, { operation: 'batch', put: null, batch }));
+    client.session.send(get(2, 0, { operation: 'gets', get: null, gets: { keys: [key] } }));
+    for (const id of [1, 2])
+      expect(await failureOf(client, id)).toEqual({ code: 'VERSION_MISMATCH', outcome: 'not_applied' });
+    expect(n1.requests()).toEqual([]);
+  });
+
   it('refuses sessions until a topology is known', async () => {
     router = await ProxyUnderTest.start();
     const client = router.client();

@@ -1,0 +1,163 @@
+/** Many calls at once against real servers: they go as runs, and each takes effect once, whatever becomes of leaders and replies. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import type { Transport } from '../../src/client/engine/dialer.ts';
+import type { RingkeepClient } from '../../src/client/index.ts';
+import { RingkeepError } from '../../src/common/errors.ts';
+import { RUN_PROTOCOL } from '../../src/common/limits.ts';
+import { silentLog } from '../../src/common/log.ts';
+import { startNode } from '../../src/node/node.ts';
+import { startRouter } from '../../src/router/index.ts';
+import { grpcConnector } from '../../src/wire/dial/index.ts';
+import { type Reply, type Request, toFailure } from '../../src/wire/protocol/index.ts';
+import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
+import { clientFor, until } from '../support/fixtures/client-fixtures.ts';
+
+const KEYS = Array.from({ length: 200 }, (_, at) => `k${at}`);
+
+let cluster: OperatedCluster;
+beforeAll(async () => {
+  cluster = await sharedCluster();
+});
+afterAll(() => cluster.close());
+
+/** The way of a client, on which the receipts of runs can be held back. */
+class Tap {
+  runs = 0;
+  gets = 0;
+  isHolding = false;
+  /** Streams that are opened from now on say that they speak no more than this. */
+  protocolMax = Number.POSITIVE_INFINITY;
+  readonly held: (() => void)[] = [];
+  readonly streams: { close(): void }[] = [];
+
+  readonly transport: Transport = {
+    watchTopology: (...given) => grpcConnector.watchTopology(...given),
+    openStream: (address, hello, handlers, options) => {
+      const runs = new Set<number>();
+      const isPassed = ({ id, receipt }: Reply): boolean => {
+        if (!this.isHolding || !receipt || !runs.has(id)) return true;
+        const failure = toFailure(new RingkeepError('UNAVAILABLE', 'the reply was lost', 'unknown'));
+        this.held.push(() => handlers.onReplies([{ id, end: true, result: 'failure', failure }]));
+        return false;
+      };
+      const stream = grpcConnector.openStream(
+        address,
+        { ...hello, protocolMax: Math.min(hello.protocolMax, this.protocolMax) },
+        { ...handlers, onReplies: (replies) => handlers.onReplies(replies.filter(isPassed)) },
+        options,
+      );
+      const send = stream.send.bind(stream);
+      this.streams.push(stream);
+      return Object.assign(stream, {
+        send: (request: Request) => {
+          if (request.batch?.run) runs.add(request.id);
+          this.runs += Number(request.batch?.run === true);
+          this.gets += Number(request.operation === 'gets');
+          return send(request);
+        },
+      });
+    },
+  };
+}
+
+async function tapped(mode: 'routed' | 'direct', url = cluster.url) {
+  const tap = new Tap();
+  const options = { mode, requestTimeoutMs: 60_000 };
+  const client: RingkeepClient = clientFor(tap.transport, url, options);
+  // Connected to every leader, and with a session there.
+  await client.deleteMany(KEYS.slice(0, 20));
+  return { tap, client };
+}
+
+/** Expects that a watch is told one put of each key, at the version of its receipt. */
+async function expectOnce(name: string, write: () => Promise<readonly { version: number }[]>): Promise<void> {
+  const db = cluster.connect({ requestTimeoutMs: 60_000 }).keyspace(name);
+  const watch = db.watch('');
+  await watch.ready();
+  const receipts = await write();
+  // Whatever has taken effect twice is told before the delete of its key.
+  await db.deleteMany(KEYS);
+  const versions = new Map(KEYS.map((key): [string, number[]] => [key, []]));
+  let deleted = 0;
+  for await (const { type, key, version } of watch) {
+    if (type === 'put') versions.get(key)!.push(version);
+    else if (++deleted === KEYS.length) break;
+  }
+  expect([...versions.values()]).toEqual(receipts.map(({ version }) => [version]));
+}
+
+describe.each(['routed', 'direct'] as const)('runs in mode %s', (mode) => {
+  it('write and read what single calls would, and fail only the call that a salted counter refuses', async () => {
+    const { tap, client } = await tapped(mode);
+    const db = client.keyspace(`plain-${mode}`);
+    await db.increment('k100', 5);
+    await client.admin.saltCounter('k100', { copies: 1, keyspace: `plain-${mode}` });
+    const results = await db.putMany(KEYS.map((key) => [key, key]));
+    expect(results.flatMap((one) => (one.ok ? [] : [one.key, one.error.code]))).toEqual([
+      'k100',
+      'COUNTER_SALTED',
+    ]);
+    expect(await db.getMany(KEYS)).toEqual(KEYS.with(100, 5 as never));
+    expect(Math.min(tap.runs, tap.gets)).toBeGreaterThan(0);
+  });
+
+  it('take effect once though their replies are lost and the next stream speaks protocol 4', async () => {
+    const { tap, client } = await tapped(mode);
+    await expectOnce(`older-${mode}`, async () => {
+      tap.isHolding = true;
+      const calls = KEYS.map((key) => client.keyspace(`older-${mode}`).put(key, key));
+      await until('a run has taken effect', () => tap.held.length > 0);
+      tap.protocolMax = 4;
+      tap.isHolding = false;
+      for (const stream of tap.streams.splice(0)) stream.close();
+      const receipts = await Promise.all(calls);
+      expect(receipts.some(({ duplicate }) => duplicate)).toBe(true);
+      return receipts;
+    });
+  });
+});
+
+it('runs take effect once though their replies are lost and their leader dies', async () => {
+  const { tap, client } = await tapped('routed');
+  await expectOnce('failover', async () => {
+    tap.isHolding = true;
+    const calls = KEYS.map((key) => client.keyspace('failover').put(key, key));
+    await until('runs have taken effect', () => tap.held.length >= 3);
+    await cluster.leaderOf(KEYS.at(-1)!).kill();
+    tap.isHolding = false;
+    for (const lose of tap.held.splice(0)) lose();
+    const receipts = await Promise.all(calls);
+    expect(receipts.some(({ duplicate }) => duplicate)).toBe(true);
+    return receipts;
+  });
+});
+
+it('many calls at once are served by a node of protocol 4, through a router that knows runs and directly', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'ringkeep-runs-'));
+  onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
+  const common = { log: silentLog, listen: '127.0.0.1:0' };
+  const shape = { initialNodes: 1, partitions: 2, replicationFactor: 1 };
+  const router = await startRouter({ ...common, ...shape, dataDirectory: join(directory, 'router') });
+  onTestFinished(() => router.kill());
+  const node = await startNode({
+    ...common,
+    id: 'n1',
+    routers: [router.address],
+    protocolMax: RUN_PROTOCOL - 1,
+    walReserveBytes: 0,
+    dataDirectory: join(directory, 'n1'),
+  });
+  onTestFinished(() => node.kill());
+  for (const mode of ['routed', 'direct'] as const) {
+    const { tap, client } = await tapped(mode, router.url);
+    const receipts = await Promise.all(KEYS.map((key) => client.put(key, key + mode)));
+    expect(new Set(receipts.map(({ partition, version }) => `${partition} ${version}`)).size).toBe(
+      KEYS.length,
+    );
+    expect(await client.getMany(KEYS)).toEqual(KEYS.map((key) => key + mode));
+    expect(tap.runs > 0).toBe(mode === 'routed');
+  }
+});
