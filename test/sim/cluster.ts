@@ -3,7 +3,13 @@
  * in one world. It owns how they are wired, and which random shape a seed gives to the cluster.
  */
 import { partitionOf } from '../../src/common/hash.ts';
-import { MESSAGE_BYTES_TARGET, SESSION_SEQUENCES_MAX, SESSIONS_MAX } from '../../src/common/limits.ts';
+import {
+  MESSAGE_BYTES_TARGET,
+  PROTOCOL_MAX,
+  RUN_PROTOCOL,
+  SESSION_SEQUENCES_MAX,
+  SESSIONS_MAX,
+} from '../../src/common/limits.ts';
 import {
   MOVE_SETTINGS,
   type MoveSettings,
@@ -239,13 +245,16 @@ export class Cluster {
       this.invariants.storeRestored(partition, records.get(partition) ?? null);
   }
 
-  /** Adds a client of the nodes, or of the routers; it begins to work at once unless it has no concurrency. */
-  addClient(id: string, concurrency: number, routed = false): WorkloadClient {
+  /**
+   * Adds a client of the nodes, or of the routers; it begins to work at once unless it has no concurrency. `engine`: it is the production
+   * engine, which gathers runs, as every routed one is.
+   */
+  addClient(id: string, concurrency: number, routed = false, engine = routed): WorkloadClient {
     const { world, network, nodes, checks, sessions } = this;
     const workload = { ...this.workload, concurrency };
-    const routers = this.routers.map((router) => router.id);
-    const client = routed
-      ? new SimRoutedClient(id, { world, sessions, routers, checks, workload })
+    const routers = routed ? this.routers.map((router) => router.id) : [];
+    const client = engine
+      ? new SimRoutedClient(id, { world, sessions, nodes, routers, checks, workload })
       : new SimClient(id, { world, network, nodes, checks, workload });
     this.clients.push(client);
     return client;
@@ -299,7 +308,11 @@ export class Cluster {
   private makeRouters(): SimRouter[] {
     const { world, sessions, shape } = this;
     const inFlightMax = world.pick([3, 20, 2_048]);
-    for (const node of this.nodes) sessions.add(nodeServer(node, inFlightMax, shape.partitions));
+    for (const [at, node] of this.nodes.entries()) {
+      // In every fifth seed, every other node knows no runs.
+      const protocolMax = world.seed % 5 === 0 && at % 2 === 1 ? RUN_PROTOCOL - 1 : PROTOCOL_MAX;
+      sessions.add(nodeServer(world, node, inFlightMax, shape.partitions, protocolMax));
+    }
     // Sometimes so tight that requests are refused.
     const limits = world.chance(0.2) ? { requestsMax: 12, nodeRequestsMax: 6 } : {};
     const around = { world, sessions, limits, inFlightMax: world.pick([4, 2_048]) };

@@ -93,8 +93,14 @@ function run(
   for (const controller of cluster.controllers) controller.start();
   reach(cluster, FORMATION_MS, 'the cluster is formed', () => isEstablished(cluster));
   const { clients, routedClients } = cluster.shape;
+  // Without a routed client, the first one is the production engine in direct mode: every seed has runs.
   for (let at = 1; at <= clients; at += 1)
-    cluster.addClient(`u${at}`, cluster.workload.concurrency, at <= routedClients);
+    cluster.addClient(
+      `u${at}`,
+      cluster.workload.concurrency,
+      at <= routedClients,
+      at <= Math.max(1, routedClients),
+    );
   cluster.startReaders();
   nemesis.start(plan.filter(({ index }) => options.keepFaults?.has(index) ?? true));
   world.run(world.now + durationMs);
@@ -102,6 +108,7 @@ function run(
   requireProgress(cluster);
   settle(cluster);
   cluster.checks.spread.finish();
+  cluster.checks.checkPutsOnce();
   for (const key of judge(cluster.checks.history)) world.check(false, () => describeKey(key));
   world.counts.set('operation lost', cluster.checks.lost().length);
   world.trace(`end after ${world.events} events`);

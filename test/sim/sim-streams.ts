@@ -5,7 +5,6 @@
  * event of its own, `onEnd` is the last one and says `not_applied` only before the welcome.
  * INVARIANT: nothing is told to a process that has ended; the other end of its sessions hears that they broke.
  */
-import { NO_BYTES } from '../../src/common/bytes.ts';
 import { RingkeepError } from '../../src/common/errors.ts';
 import { CONNECT_TIMEOUT_MS, KEY_BYTES_MAX } from '../../src/common/limits.ts';
 import type {
@@ -21,6 +20,7 @@ import type {
 import { fromFailure, toFailure } from '../../src/wire/protocol/failure.ts';
 import { answerHello, refuseWelcome } from '../../src/wire/protocol/handshake.ts';
 import type { Failure, Hello, Reply, Request, Welcome } from '../../src/wire/protocol/messages.ts';
+import { sinceProtocol } from '../../src/wire/protocol/versions.ts';
 import type { Connection, Network } from './network.ts';
 import type { SimNode } from './servers/sim-node.ts';
 import { guarded } from './sim-clock.ts';
@@ -250,6 +250,7 @@ class ServerEnd implements ReplyStream {
   private sink: RequestSink | null = null;
   private unsent: ToCaller | null = null;
   private over = false;
+  private protocol = 0;
   /** Requests without an end mark. */
   private readonly requests = new Set<number>();
 
@@ -291,7 +292,7 @@ class ServerEnd implements ReplyStream {
       const { sink } = this;
       if (sink === null) return;
       if (requests.length > 0) {
-        for (const { id } of requests) this.begin(id);
+        for (const request of requests) this.begin(request);
         sink.onRequests(requests);
       }
       const open = cancels.filter((id) => this.requests.has(id));
@@ -313,6 +314,7 @@ class ServerEnd implements ReplyStream {
       const welcome = answerHello(hello, server.identity(), server.inFlightMax);
       this.queue().welcome = welcome;
       const { protocol } = welcome;
+      this.protocol = protocol;
       this.sink = server.handler.onStream({ hello, protocol, remote: this.remote }, this);
     } catch (error) {
       if (!(error instanceof RingkeepError)) throw error;
@@ -320,9 +322,14 @@ class ServerEnd implements ReplyStream {
     }
   }
 
-  private begin(id: number): void {
-    const { server, remote, requests } = this;
+  private begin(request: Request): void {
+    const { server, remote, requests, protocol } = this;
+    const { id } = request;
     const world: World = this.world;
+    world.check(
+      sinceProtocol(request) <= protocol,
+      () => `${remote} sends ${server.id} a ${request.operation} that protocol ${protocol} does not know`,
+    );
     world.check(!requests.has(id), () => `${remote} sends ${server.id} request ${id} while it is open`);
     requests.add(id);
     world.check(
@@ -343,8 +350,21 @@ class ServerEnd implements ReplyStream {
   }
 }
 
-/** A node as routers reach it. */
-export function nodeServer(node: SimNode, inFlightMax: number, partitions: number): SessionServer {
+const NO_RUN = toFailure(new RingkeepError('BATCH_TOO_LARGE', 'no run now'));
+
+/** A node may refuse any run. Some do so to a repeated one, which chance alone rarely brings about, and which only an inquiry settles. */
+function isRefused(world: World, { batch, attempt }: Request): boolean {
+  return batch?.run === true && attempt > 1 && world.chance(0.3);
+}
+
+/** A node as routers and production clients reach it. `protocolMax`: of its sessions. */
+export function nodeServer(
+  world: World,
+  node: SimNode,
+  inFlightMax: number,
+  partitions: number,
+  protocolMax: number,
+): SessionServer {
   return {
     id: node.id,
     get running() {
@@ -362,13 +382,17 @@ export function nodeServer(node: SimNode, inFlightMax: number, partitions: numbe
       partitions,
       keyBytesMax: KEY_BYTES_MAX,
       valueBytesMax: 0,
+      protocolMax,
     }),
     handler: {
-      onStream: (_peer, connection) => {
-        const number = node.accept(NO_BYTES, (reply) => connection.reply([reply]))!;
+      onStream: ({ hello }, connection) => {
+        const number = node.accept(hello.clientId, (reply) => connection.reply([reply]))!;
         return {
           onRequests: (requests) => {
-            for (const request of requests) node.request(number, request);
+            for (const request of requests) {
+              if (!isRefused(world, request)) node.request(number, request);
+              else connection.reply([{ id: request.id, end: true, result: 'failure', failure: NO_RUN }]);
+            }
           },
           onCancels: (ids) => {
             for (const id of ids) node.cancel(number, id);

@@ -67,6 +67,12 @@ export const PATHS: readonly string[] = [
   'reply quorum',
   'reply value',
   'reply TOO_OLD',
+  'run cut short',
+  'run failed',
+  'run found by an inquiry',
+  'run of gets',
+  'run of writes',
+  'run was a duplicate',
   'scan on',
   'scan back',
   'scan of several pages',
@@ -157,7 +163,7 @@ export class Summary {
       `(${completed} completed), ${(this.virtualMs / 3_600_000).toFixed(2)} virtual hours; ` +
       `leaders established ${total('node leader_established')}; on average ${average(completed)} completed, ` +
       `${average(kinds)} kinds of faults, ${average(total('node leader_established'))} leaders a seed; ` +
-      `faults: ${faults}; ` +
+      `runs: ${total('run of writes')} of writes, ${total('run of gets')} of gets; faults: ${faults}; ` +
       `${this.failures.length} failed${this.failures.length > 0 ? `: ${this.failures.join(' ')}` : ''}`
     );
   }

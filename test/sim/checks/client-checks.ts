@@ -9,7 +9,7 @@ import { toLatin1 } from '../../../src/common/bytes.ts';
 import type { ErrorCode } from '../../../src/common/errors.ts';
 import { partitionOf } from '../../../src/common/hash.ts';
 import type { HistoryOutput } from '../../../src/common/history.ts';
-import { decodeEntry } from '../../../src/node/core/state/entry.ts';
+import { decodeEntry, keyCommands } from '../../../src/node/core/state/entry.ts';
 import { userKey } from '../../../src/node/core/state/layout.ts';
 import type {
   Condition,
@@ -326,6 +326,33 @@ export class ClientChecks {
     return this.early.filter(
       ({ partition, request }) => this.ghost(partition).effectOf(request) === undefined,
     );
+  }
+
+  /**
+   * No put has taken effect twice, and none that was told `not_applied`. It goes by their values, which are all different, not by request
+   * ids: a call has another one once its run has fallen apart. Call once everything is committed.
+   */
+  checkPutsOnce(): void {
+    const times = new Map<string, number>();
+    for (const ghost of this.ghosts) {
+      for (let index = 1; index <= ghost.length; index += 1) {
+        const { entry, effect } = ghost.at(index)!;
+        for (const command of effect === 'applied' ? keyCommands(entry.command) : []) {
+          if (command.kind !== 'put') continue;
+          const value = toLatin1(command.value);
+          times.set(value, (times.get(value) ?? 0) + 1);
+        }
+      }
+    }
+    for (const operation of this.history) {
+      if (operation.kind !== 'put' || operation.once !== '') continue;
+      const found = times.get(operation.input) ?? 0;
+      const told = operation.result?.result;
+      this.world.check(
+        found <= (told === 'not_applied' ? 0 : 1),
+        () => `invariant 11: ${describe(operation)} is ${told}, and is in the log ${found} times`,
+      );
+    }
   }
 
   /** A node answers a request. Checked when the reply leaves: a later commit is no excuse. */

@@ -45,7 +45,7 @@ const SWEEP_MS = 20;
 const GRACE_MS = 100;
 
 /** Operations that change nothing, however often they are sent. */
-const READS: ReadonlySet<Request['operation']> = new Set(['get', 'scan', 'watch']);
+const READS: ReadonlySet<Request['operation']> = new Set(['get', 'gets', 'scan', 'watch']);
 
 /** Longer than any request of a simulated client takes, ms. */
 const SHARED_MS = 10_000;

@@ -1,6 +1,6 @@
 /**
- * A simulated client that goes through routers: the production engine in routed mode, with its links and rules, on virtual
- * time. It asks for the same kinds of operations as a direct client (sim-client.ts) and passes the same checks.
+ * A simulated client that is the production engine, with its links, runs and rules, on virtual time: routed, or direct where it is given no
+ * routers. It asks for the same kinds of operations as sim-client.ts does, and for several at once, and passes the same checks.
  * It takes no decision of its own.
  */
 
@@ -17,17 +17,16 @@ import { partitionOf } from '../../../src/common/hash.ts';
 import type { ClientChecks, Operation, Wish } from '../checks/client-checks.ts';
 import { requestName } from '../checks/ghost.ts';
 import { guarded, simClock } from '../sim-clock.ts';
-import type { SimSessions } from '../sim-streams.ts';
 import type { World } from '../world.ts';
+import { type DirectSurroundings, directTransport } from './direct-transport.ts';
 import { inputsOf, wireItems } from './sim-batch.ts';
 import { ackOf } from './sim-client.ts';
-import { inputOf, nextOperation, type Workload, type WorkloadClient } from './workload.ts';
+import { inputOf, nextBurst, nextOperation, type Workload, type WorkloadClient } from './workload.ts';
 
 /** What a routed client works with. */
-export interface RoutedSurroundings {
+export interface RoutedSurroundings extends DirectSurroundings {
   readonly world: World;
-  readonly sessions: SimSessions;
-  /** Places of the routers that it knows of. */
+  /** Places of the routers that it knows of; none: it goes to the nodes. */
   readonly routers: readonly string[];
   readonly checks: ClientChecks;
   readonly workload: Workload;
@@ -47,6 +46,8 @@ const LEVELS = {
 
 const CONNECT_MS = 500;
 const BYTES_CODEC = 1;
+/** Part of its turns in which it makes several calls. */
+const BURSTS = 0.3;
 
 export class SimRoutedClient implements WorkloadClient {
   readonly id: string;
@@ -60,12 +61,13 @@ export class SimRoutedClient implements WorkloadClient {
   private stopped = false;
 
   constructor(id: string, around: RoutedSurroundings) {
-    const { world, sessions, routers, workload } = around;
+    const { world, sessions, nodes, routers, workload } = around;
+    const isRouted = routers.length > 0;
     this.id = id;
     this.around = around;
     this.clientId = Buffer.from(world.random.id(), 'latin1');
     const options = {
-      transport: sessions.connector(id),
+      transport: isRouted ? sessions.connector(id) : directTransport(id, around),
       reporter: new ClientReporter(undefined),
       recorder: this.recorder(),
       retry: RETRY_DEFAULTS,
@@ -74,9 +76,11 @@ export class SimRoutedClient implements WorkloadClient {
       connectTimeoutMs: CONNECT_MS,
       operationsMax: 1_000,
       operationBytesMax: 1_000_000,
+      gatherFrom: world.pick([1, 1, 2, 8]),
       clock: simClock(world, id),
     };
-    this.runner = new OperationRunner({ ...options, mode: 'routed', endpoints: routers });
+    const endpoints = isRouted ? routers : nodes.map((node) => node.id);
+    this.runner = new OperationRunner({ ...options, mode: isRouted ? 'routed' : 'direct', endpoints });
     for (let lane = 0; lane < workload.concurrency; lane += 1) this.think();
   }
 
@@ -84,7 +88,7 @@ export class SimRoutedClient implements WorkloadClient {
     this.stopped = true;
   }
 
-  /** It has no connections to nodes. */
+  /** Its sessions hear of that by themselves. */
   nodeStopped(): void {}
 
   run(wish: Wish, done: (applied: boolean) => void): void {
@@ -141,7 +145,15 @@ export class SimRoutedClient implements WorkloadClient {
   private think(): void {
     const { world, workload, checks } = this.around;
     world.schedule(world.between(0, workload.thinkMs * 2), () => {
-      if (!this.stopped) this.run(nextOperation(world, workload, checks), () => this.think());
+      if (this.stopped) return;
+      const wishes = world.chance(BURSTS)
+        ? nextBurst(world, workload)
+        : [nextOperation(world, workload, checks)];
+      let open = wishes.length;
+      const done = (): void => {
+        if (--open === 0) this.think();
+      };
+      for (const wish of wishes) this.run(wish, done);
     });
   }
 
@@ -153,6 +165,7 @@ export class SimRoutedClient implements WorkloadClient {
         const { operation } = this.running.get(call)!;
         const { checks } = this.around;
         this.name(call, operation);
+        if (call.run?.isInquiry) this.around.world.count('run found by an inquiry');
         if (receipt != null) checks.acknowledged(operation, receipt);
         else if (value != null) checks.read(operation, value);
         this.finish(call, true);
@@ -161,9 +174,10 @@ export class SimRoutedClient implements WorkloadClient {
     };
   }
 
-  /** The request id that all attempts had: known only now, since the engine takes a sequence when it first has a route. */
-  private name(call: Call, operation: Operation): void {
-    if (!call.isWrite) return;
+  /** The request id that all attempts had: known only now, since the engine takes a sequence when it first has a route. It is that of its run, if it has one. */
+  private name(carried: Call, operation: Operation): void {
+    if (!carried.isWrite) return;
+    const call = carried.run ?? carried;
     const own = call.sequences?.clientId ?? this.clientId;
     operation.request = requestName(toLatin1(own.length > 0 ? own : this.clientId), call.sequence);
     if (call.partition >= 0) operation.pins.push({ partition: call.partition, request: operation.request });

@@ -1,5 +1,6 @@
 /** What simulated clients do, and how they are seen by a run, whichever way they reach the cluster. */
 
+import { partitionOf } from '../../../src/common/hash.ts';
 import type { Condition } from '../../../src/wire/protocol/messages.ts';
 import type { ClientChecks, Wish } from '../checks/client-checks.ts';
 import { MIXED_PREFIX } from '../checks/spread-checks.ts';
@@ -96,6 +97,25 @@ export function nextOperation(world: World, workload: Workload, checks: ClientCh
     once,
     ...(read ? nextRead(world, workload) : DEFAULT_READ),
   };
+}
+
+const BURST_MAX = 6;
+
+/** Draws plain calls that are made at once, in one partition, so that they go as a run. A key may come twice. */
+export function nextBurst(world: World, workload: Workload): Wish[] {
+  const read = world.chance(workload.reads * 0.8);
+  const ack = read ? 'quorum' : world.pick(['quorum', 'quorum', 'quorum', 'leader', 'all'] as const);
+  // A salted counter cuts the answer to a run of gets short.
+  const spread = workload.spread.filter((key) => !key.startsWith(MIXED_PREFIX));
+  const all = read ? [...workload.keys, ...workload.counters, ...spread] : workload.keys;
+  const homeOf = (key: string): number => partitionOf(Buffer.from(key), workload.partitions);
+  const home = homeOf(world.pick(all));
+  const keys = all.filter((key) => homeOf(key) === home);
+  return Array.from({ length: Math.floor(world.between(2, BURST_MAX + 1)) }, (): Wish => {
+    const kind = read ? 'get' : world.chance(0.2) ? 'delete' : 'put';
+    const ttlMs = kind === 'put' && world.chance(0.2) ? Math.ceil(world.between(1, 1_500)) : 0;
+    return { kind, key: world.pick(keys), ack, condition: null, ttlMs, ...SINGLE, ...DEFAULT_READ };
+  });
 }
 
 /** Draws what is done with a counter that is salted and unsalted. */

@@ -67,8 +67,19 @@ export class NodeSessions {
     this.checks.replied(this.node, request, clientId, reply);
     if (reply.failure?.code === 'TOO_OLD') this.checkTooOld(request, wal);
     this.world.count(`reply ${reply.failure?.code ?? reply.receipt?.durability ?? reply.result}`);
+    if (request.gets || request.batch?.run) this.countRun(request, reply);
     if (reply.receipt?.duplicate === true) this.world.count('reply duplicate');
     session.reply(reply);
+  }
+
+  private countRun({ gets }: Request, { failure, receipt, values }: Reply): void {
+    // Its client would take it apart, and nobody would notice.
+    const isMalformed = failure?.code === 'INVALID_ARGUMENT' || failure?.code === 'CROSS_PARTITION';
+    this.world.check(!isMalformed, () => `${this.node} is sent a malformed run: ${failure!.message}`);
+    if (failure) return this.world.count('run failed');
+    this.world.count(gets ? 'run of gets' : 'run of writes');
+    if (receipt?.duplicate) this.world.count('run was a duplicate');
+    if (gets && values!.values.length < gets.keys.length) this.world.count('run cut short');
   }
 
   /** What the log still has can be told. */
