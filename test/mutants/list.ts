@@ -7,6 +7,7 @@ import { CONTROLLER_MUTANTS } from './controller.ts';
 import type { Mutant } from './mutant.ts';
 import { READ_MUTANTS } from './reads.ts';
 import { REPLICATION_MUTANTS } from './replication.ts';
+import { RUN_MUTANTS } from './runs.ts';
 import { STORAGE_MUTANTS } from './storage.ts';
 
 /** Every mutant that a unit test or the simulation catches. */
@@ -16,4 +17,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...STORAGE_MUTANTS,
   ...CLIENT_MUTANTS,
   ...READ_MUTANTS,
+  ...RUN_MUTANTS,
 ];

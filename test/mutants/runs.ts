@@ -1,0 +1,113 @@
+/** Deliberate bugs in runs, on both sides, and in the values that the state machine keeps known. */
+import type { Mutant } from './mutant.ts';
+
+/** A part of list.ts. */
+export const RUN_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'a run falls apart while its outcome is unknown',
+    breaks: ['G4', 11],
+    edits: [{ in: 'fateOf', read: 'maybeApplied', to: 'false' }],
+    test: 'and that is refused then is found by an inquiry',
+  },
+  {
+    name: 'a run falls apart when its answer is lost',
+    breaks: ['G4', 11],
+    edits: [{ in: 'fateOf', first: "if (arguments[1].outcome === 'unknown') return 'apart'" }],
+    test: 'is sent again whole, under its sequence',
+  },
+  {
+    name: 'the receipt of an inquiry is taken for that of its run',
+    breaks: ['G1', 'G5'],
+    edits: [{ in: 'replyFor', read: 'items.length', to: '0' }],
+    test: 'falls apart only behind an inquiry',
+  },
+  {
+    name: 'a run counts as applied when its inquiry is',
+    breaks: ['G5'],
+    edits: [{ in: 'judge', read: 'isInquiry', to: 'false' }],
+    test: 'is not taken for applied because its inquiry is',
+  },
+  {
+    name: 'an inquiry gives up at a key that cannot be checked',
+    breaks: ['G5'],
+    edits: [{ in: 'fateOf', variable: 'isOfKey', to: 'false' }],
+    test: 'is inquired after by another key',
+  },
+  {
+    name: 'the calls of a run that falls apart lose the time that a burst has given it',
+    breaks: ['G5'],
+    edits: [{ in: 'OperationRunner.goAlone', read: 'deadline', to: 'call.deadline' }],
+    test: 'leaves its calls the time that a burst has given it',
+  },
+  {
+    name: 'a client puts a key into a run twice',
+    breaks: ['G2'],
+    edits: [{ in: 'Group.take', call: 'hashOfKey', to: '2 * this.calls.length' }],
+    test: 'never have a key twice in a run',
+  },
+  {
+    name: 'one signal cancels the calls of another',
+    breaks: ['G5'],
+    edits: [{ in: 'Group.take', read: 'spec.signal', to: 'signal' }],
+    test: 'go apart if they differ in their',
+  },
+  {
+    name: 'runs are sent to whoever speaks protocol 4',
+    breaks: ['G5'],
+    edits: [{ in: 'Lane.takesRuns', returns: 'true' }],
+    test: 'go one by one to whoever speaks protocol 4',
+  },
+  {
+    name: 'a router hands runs to a node of protocol 4',
+    breaks: ['G5'],
+    edits: [{ in: 'sinceProtocol', first: 'if (arguments[0].batch) return 1' }],
+    test: 'hands no run to a node of protocol 4',
+  },
+  {
+    name: 'a node takes a run with a key of another partition',
+    breaks: ['G1', 'G2'],
+    edits: [{ in: 'strays', returns: 'false' }],
+    test: 'is refused with a key of another partition',
+  },
+  {
+    name: 'a node takes a run with a key twice',
+    breaks: ['G2'],
+    edits: [{ in: 'checkBatch', read: 'names.size', to: 'Infinity' }],
+    test: 'is refused with a key twice, a condition',
+  },
+  {
+    name: 'a lost run counts as one write',
+    breaks: ['G3'],
+    edits: [{ in: 'Follower.noteLost', call: 'keyCommands', to: '[entry]' }],
+    test: 'counts as all of its writes',
+  },
+  {
+    name: 'a run of gets is answered without a confirmation',
+    breaks: ['G2', 'G6', 10],
+    edits: [
+      {
+        in: 'ReplicaDriver.dispatch',
+        first: 'if (request.gets) return readRun(this.replica, this.leadership.salting, handle, request)',
+      },
+    ],
+    test: 'is not answered by a leader that no quorum confirms',
+  },
+  {
+    name: 'a run of gets shows a part of a salted counter',
+    breaks: ['G2', 10],
+    edits: [{ in: 'readRun', variable: 'counterAt', to: '-1' }],
+    test: 'is answered only up to a salted counter',
+  },
+  {
+    name: 'the answer to a run of gets has any length',
+    breaks: ['G9'],
+    edits: [{ in: 'readRun', read: 'value.length', to: '0' }],
+    test: 'is answered only until its values are long',
+  },
+  {
+    name: 'a value that is kept known stays as it was fetched',
+    breaks: ['G2'],
+    edits: [{ in: 'Machine.written', call: 'bases.set', to: 'undefined' }],
+    test: 'keeps a value known while undecided entries need it',
+  },
+];
