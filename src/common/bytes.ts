@@ -12,8 +12,11 @@ export function writeU64(buffer: Buffer, offset: number, value: number): void {
   // The text is made only where it is needed: a put comes here a dozen times.
   if (!Number.isSafeInteger(value) || value < 0) assert(false, `not a safe non-negative integer: ${value}`);
   const high = Math.floor(value / 0x1_0000_0000);
-  buffer.writeUInt32LE(value - high * 0x1_0000_0000, offset);
-  buffer.writeUInt32LE(high, offset + 4);
+  assert(offset >= 0 && offset + 8 <= buffer.length, 'a number is written within its buffer');
+  for (let at = 0; at < 4; at++) {
+    buffer[offset + at] = value >>> (8 * at);
+    buffer[offset + 4 + at] = high >>> (8 * at);
+  }
 }
 
 /** Reads 8 bytes; larger than a safe integer is NaN, so that checks on it fail. */

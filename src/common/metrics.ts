@@ -3,8 +3,10 @@
  * start with `ringkeep_`, in base units (`_seconds`, `_bytes`, `_total`).
  * INVARIANT: the number of series is bounded: a label takes values from a fixed set, or goes through `boundedLabel`.
  */
+import { createHistogram, type Histogram } from 'node:perf_hooks';
 import { Counter, collectDefaultMetrics, Gauge, Registry } from 'prom-client';
 import { assert } from './errors.ts';
+import { watchLateness } from './pulse.ts';
 
 export type { Registry } from 'prom-client';
 export { Counter, Gauge } from 'prom-client';
@@ -12,11 +14,42 @@ export { Counter, Gauge } from 'prom-client';
 /** Made once: they watch the process for good, and would keep every node that it has opened before. */
 let ofProcess: Registry | undefined;
 
+const NEVER_MS = 2 ** 31 - 1;
+const LAGS: Readonly<Record<string, (lags: Histogram) => number>> = {
+  min: ({ min }) => min,
+  max: ({ max }) => max,
+  mean: ({ mean }) => mean,
+  stddev: ({ stddev }) => stddev,
+  p50: (lags) => lags.percentile(50),
+  p90: (lags) => lags.percentile(90),
+  p99: (lags) => lags.percentile(99),
+};
+
+/**
+ * Replaces the library's figures of event-loop lag by how late the process's own ticks are. Its monitor has a timer of 10 ms,
+ * which costs an idle process twice as much as all the rest.
+ */
+function exposeLag(registry: Registry): void {
+  const lags = createHistogram();
+  watchLateness((ms) => lags.record(Math.max(1, Math.round(ms * 1e6))));
+  const last = Object.keys(LAGS).at(-1);
+  for (const [figure, read] of Object.entries(LAGS)) {
+    const name = `nodejs_eventloop_lag_${figure}_seconds`;
+    registry.removeSingleMetric(name);
+    expose(registry, name, `The ${figure} of how late ticks were since the last scrape.`, () => {
+      const seconds = lags.count === 0 ? 0 : read(lags) / 1e9;
+      if (figure === last) lags.reset();
+      return seconds;
+    });
+  }
+}
+
 /** Creates a process's registry, process metrics (memory, CPU, event-loop delay, GC) included. */
 export function createRegistry(labels: { readonly process: string; readonly node: string }): Registry {
   if (ofProcess === undefined) {
     ofProcess = new Registry();
-    collectDefaultMetrics({ register: ofProcess });
+    collectDefaultMetrics({ register: ofProcess, eventLoopMonitoringPrecision: NEVER_MS });
+    exposeLag(ofProcess);
   }
   const registry = Registry.merge([ofProcess]);
   registry.setDefaultLabels({ ...labels });

@@ -24,16 +24,26 @@ export function onPulse(run: () => void, every = 1): () => void {
   };
 }
 
+let onLate: (lateMs: number) => void = () => {};
+
+/** Has `note` told how late each tick of every `Ticker` is. */
+export function watchLateness(note: typeof onLate): void {
+  onLate = note;
+}
+
 /** Ticks quickly while its owner is awake, and with the pulse while it rests. It begins awake. */
 export class Ticker {
   readonly #quickMs: number;
-  readonly #tick: () => void;
+  readonly #run: (lateMs: number) => void;
+  /** Of the last tick; Infinity: there was none at the present pace. */
+  #tickedAt = Number.POSITIVE_INFINITY;
   #stop: (() => void) | null = null;
   #isResting = false;
 
-  constructor(quickMs: number, tick: () => void) {
+  /** `run` is told how much later than due each tick is. */
+  constructor(quickMs: number, run: (lateMs: number) => void) {
     this.#quickMs = quickMs;
-    this.#tick = tick;
+    this.#run = run;
     this.#start();
   }
 
@@ -54,7 +64,16 @@ export class Ticker {
     this.#stop = null;
   }
 
+  readonly #tick = (): void => {
+    const now = performance.now();
+    const lateMs = Math.max(0, now - this.#tickedAt - (this.#isResting ? PULSE_MS : this.#quickMs));
+    this.#tickedAt = now;
+    onLate(lateMs);
+    this.#run(lateMs);
+  };
+
   #start(): void {
+    this.#tickedAt = Number.POSITIVE_INFINITY;
     const timer = this.#isResting ? undefined : setInterval(this.#tick, this.#quickMs);
     this.#stop = timer === undefined ? onPulse(this.#tick) : () => clearInterval(timer);
   }

@@ -107,7 +107,7 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   {
     name: 'a value that is kept known stays as it was fetched',
     breaks: ['G2'],
-    edits: [{ in: 'Machine.written', call: 'bases.set', to: 'undefined' }],
+    edits: [{ in: 'Machine.keepNeeded', call: 'bases.set', to: 'undefined' }],
     test: 'keeps a value known while undecided entries need it',
   },
 ];

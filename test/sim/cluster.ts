@@ -2,13 +2,17 @@
  * A whole simulated cluster: nodes, controllers, topology store, network, clients, and the checks that watch them, all
  * in one world. It owns how they are wired, and which random shape a seed gives to the cluster.
  */
+
 import { partitionOf } from '../../src/common/hash.ts';
 import {
+  HEARTBEAT_MS,
   MESSAGE_BYTES_TARGET,
   PROTOCOL_MAX,
+  PULSE_MS,
   RUN_PROTOCOL,
   SESSION_SEQUENCES_MAX,
   SESSIONS_MAX,
+  SUSPECT_FLOOR_MS,
 } from '../../src/common/limits.ts';
 import {
   MOVE_SETTINGS,
@@ -106,6 +110,8 @@ export function drawShape(world: World, fixed: Partial<ClusterShape>): ClusterSh
 
 export class Cluster {
   readonly world: World;
+  /** Of the controllers' failure detectors. */
+  private readonly floorMs: number;
   readonly shape: ClusterShape;
   readonly network: Network;
   /** How the network is when nothing ails it. */
@@ -136,6 +142,7 @@ export class Cluster {
   constructor(world: World, shape: ClusterShape, numbers: ClusterNumbers = {}) {
     this.numbers = numbers;
     this.world = world;
+    this.floorMs = world.pick([60, 150, 300, 700]);
     this.shape = shape;
     this.calm = {
       delayMsMin: 0.2,
@@ -296,6 +303,8 @@ export class Cluster {
       control,
       core,
       segmentBytes: world.pick([600, 4_096]),
+      // As in the product, well below the silence that counts as death.
+      pulseMs: Math.max(HEARTBEAT_MS, (PULSE_MS * this.floorMs) / SUSPECT_FLOOR_MS),
       stopNode: (node: SimNode) => this.stopNode(node, 'process'),
       // Slower than a round among the voters: what a decision needs is not there when a read is confirmed.
       storeReadMs: world.pick([0.2, 0.2, 0.2, 0.2, 4, 30]),
@@ -339,7 +348,7 @@ export class Cluster {
     };
     const bootstrap = { initialNodes, partitions, replicationFactor, ack, moves };
     // Mostly quicker than in production, so that a run sees many failovers; sometimes hasty, so that they are needless.
-    const floorMs = world.pick([60, 150, 300, 700]);
+    const { floorMs } = this;
     const options = {
       detector: {
         floorMs,

@@ -94,7 +94,7 @@ function checkSalt({ salt }: Request): RingkeepError | null {
 /** Whether it is an increment that a sub-counter can take. */
 function isOfSub({ operation, increment, saltSet = 0, idempotencyKey }: Request): boolean {
   const isPlain = operation === 'increment' && increment?.unread === true && increment.ttlMs === 0;
-  return isPlain && Number.isSafeInteger(saltSet) && saltSet > 0 && (idempotencyKey?.byteLength ?? 0) === 0;
+  return isPlain && Number.isSafeInteger(saltSet) && saltSet > 0 && (idempotencyKey?.length ?? 0) === 0;
 }
 
 function checkRange({ scan, watch, keyspace }: Request): RingkeepError | null {
@@ -103,10 +103,10 @@ function checkRange({ scan, watch, keyspace }: Request): RingkeepError | null {
   const problem = checkKeyspace(keyspace);
   if (problem !== null) return problem;
   const { from = NO_BYTES, to = NO_BYTES } = asked;
-  const isLong = Math.max(from.byteLength, to.byteLength) > KEY_BYTES_MAX + 1;
-  if (isLong || (scan?.cursor.byteLength ?? 0) > KEY_BYTES_MAX + KEYSPACE_BYTES_MAX + 2)
+  const isLong = Math.max(from.length, to.length) > KEY_BYTES_MAX + 1;
+  if (isLong || (scan?.cursor.length ?? 0) > KEY_BYTES_MAX + KEYSPACE_BYTES_MAX + 2)
     return invalid('a bound of a range is longer than any key');
-  if (asked.allKeyspaces && from.byteLength + to.byteLength > 0)
+  if (asked.allKeyspaces && from.length + to.length > 0)
     return invalid('a range of keys is one of a single keyspace');
   return watch && !isCount(watch.after) ? invalid('indexes start at 1') : null;
 }
@@ -120,7 +120,7 @@ function isDeduplicated({ operation }: Request): boolean {
 
 /** Checks who asks; null when that is well formed. */
 export function checkClient(request: Request, client: Uint8Array): RingkeepError | null {
-  if (!isDeduplicated(request) || client.byteLength === CLIENT_ID_BYTES) return null;
+  if (!isDeduplicated(request) || client.length === CLIENT_ID_BYTES) return null;
   return invalid(`a write needs a client id of ${CLIENT_ID_BYTES} bytes`);
 }
 
@@ -130,7 +130,7 @@ function checkWrite(request: Request, valueBytesMax: number): RingkeepError | nu
   if (!Number.isSafeInteger(sequence) || sequence < 1) return invalid('sequences start at 1');
   if (!isCount(lowWater) || lowWater > sequence) return invalid('the low water is above the sequence');
   if (!isCount(sessionTime)) return invalid('bad session time');
-  if ((request.idempotencyKey?.byteLength ?? 0) > IDEMPOTENCY_KEY_BYTES_MAX) {
+  if ((request.idempotencyKey?.length ?? 0) > IDEMPOTENCY_KEY_BYTES_MAX) {
     const text = `an idempotency key has at most ${IDEMPOTENCY_KEY_BYTES_MAX} bytes`;
     return invalid(text);
   }
@@ -148,10 +148,10 @@ function checkKeyCommand(
   if (problem !== null) return problem;
   if (operation === 'put') {
     if (!put) return invalid('a put without its operation');
-    if (put.value.byteLength > valueBytesMax) {
+    if (put.value.length > valueBytesMax) {
       return new RingkeepError(
         'VALUE_TOO_LARGE',
-        `a value has at most ${valueBytesMax} bytes, not ${put.value.byteLength}`,
+        `a value has at most ${valueBytesMax} bytes, not ${put.value.length}`,
       );
     }
     // 0: a client in another language that says nothing; read as bytes.
@@ -206,8 +206,8 @@ function checkItem(item: BatchItem, valueBytesMax: number): RingkeepError | null
 }
 
 function checkKey(key: Uint8Array): RingkeepError | null {
-  if (key.byteLength >= KEY_BYTES_MIN && key.byteLength <= KEY_BYTES_MAX) return null;
-  const text = `a key has ${KEY_BYTES_MIN} to ${KEY_BYTES_MAX} bytes, not ${key.byteLength}`;
+  if (key.length >= KEY_BYTES_MIN && key.length <= KEY_BYTES_MAX) return null;
+  const text = `a key has ${KEY_BYTES_MIN} to ${KEY_BYTES_MAX} bytes, not ${key.length}`;
   return new RingkeepError('KEY_TOO_LARGE', text);
 }
 

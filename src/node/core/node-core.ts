@@ -234,7 +234,7 @@ export class NodeCore implements Host {
       this.#effects.replies.push({ connection, reply, calls: handle.calls });
       return;
     }
-    const client = request.clientId.byteLength > 0 ? request.clientId : clientId;
+    const client = request.clientId.length > 0 ? request.clientId : clientId;
     const problem = checkRequest(request, valueBytesMax) ?? checkClient(request, client);
     if (problem !== null) return this.fail(handle, problem);
     if (request.scan?.view) return scanView(this.views, this, handle, request);

@@ -53,8 +53,6 @@ export class CoreRunner {
   #scheduled = false;
   #stopped = false;
   #ticker: Ticker | null = null;
-  /** When the next tick is due; Infinity: at no exact time. */
-  #tickAt = Number.POSITIVE_INFINITY;
   #hasTicked = false;
 
   constructor(core: NodeCore, store: Store, outputs: RunnerOutputs, wall = Date.now) {
@@ -85,11 +83,8 @@ export class CoreRunner {
 
   /** Ticks the core from now on, as often as it needs. `before` runs before each tick, and leaves it out by returning false. */
   startTicks(before: (isResting: boolean) => boolean): void {
-    const ticker = new Ticker(TICK_MS, () => {
+    const ticker = new Ticker(TICK_MS, (lateMs) => {
       if (!before(ticker.isResting)) return;
-      const now = performance.now();
-      const lateMs = Math.max(0, now - this.#tickAt);
-      this.#tickAt = now + TICK_MS;
       this.#hasTicked = true;
       this.run((core) => core.tick(lateMs));
     });
@@ -101,9 +96,7 @@ export class CoreRunner {
     const ticker = this.#ticker;
     if (ticker === null || !(ticker.isResting || this.#hasTicked)) return;
     this.#hasTicked = false;
-    const { isAtRest } = this.core;
-    if (isAtRest || ticker.isResting) this.#tickAt = Number.POSITIVE_INFINITY;
-    ticker.rest(isAtRest);
+    ticker.rest(this.core.isAtRest);
   }
 
   /** Serves the stream of a client or a router. */

@@ -91,7 +91,7 @@ export class FrameReader {
 
 /** Times in ms. */
 export interface LivenessOptions {
-  /** This end says something at least so often. */
+  /** This end gives a sign of life with the first pulse after so long without a word. */
   readonly speakMs: number;
   /** The other end is gone after so long a silence. */
   readonly silenceMs: number;
@@ -106,7 +106,7 @@ export class Liveness {
   constructor(socket: Socket, { speakMs, silenceMs, gone }: LivenessOptions) {
     const stop = onPulse(() => {
       if (++this.#deafPulses * PULSE_MS > silenceMs) return gone();
-      if (++this.#mutePulses * PULSE_MS < speakMs || !socket.writable || socket.writableLength > 0) return;
+      if (++this.#mutePulses * PULSE_MS <= speakMs || !socket.writable || socket.writableLength > 0) return;
       socket.write(SIGN_OF_LIFE);
       this.spoke();
     });

@@ -3,7 +3,7 @@ import type { BatchItem } from './messages.ts';
 
 /** Bytes of the keys and values of a batch. */
 export function batchBytes(items: readonly BatchItem[]): number {
-  return items.reduce((sum, { key, put }) => sum + key.byteLength + (put?.value.byteLength ?? 0), 0);
+  return items.reduce((sum, { key, put }) => sum + key.length + (put?.value.length ?? 0), 0);
 }
 
 /** Whether an operation's effect or result depends on what is there. */

@@ -6,7 +6,7 @@
  */
 import { DiskError } from '../../../src/common/disk/disk.ts';
 import { RingkeepError } from '../../../src/common/errors.ts';
-import { HEARTBEAT_MS, PROTOCOL_MAX, PULSE_MS, TICK_MS } from '../../../src/common/limits.ts';
+import { HEARTBEAT_MS, PROTOCOL_MAX, TICK_MS } from '../../../src/common/limits.ts';
 import { createRandom, type Random } from '../../../src/common/random.ts';
 import type { Topology } from '../../../src/common/topology.ts';
 import type { Effects } from '../../../src/node/core/host/effects.ts';
@@ -40,6 +40,8 @@ export interface NodeSurroundings extends DirectorySurroundings {
   readonly control: ControlLinks;
   readonly core: Omit<NodeCoreOptions, 'nodeId' | 'incarnation' | 'boot' | 'run' | 'random'>;
   readonly segmentBytes: number;
+  /** Between the ticks, and so the heartbeats, of a node at rest. */
+  readonly pulseMs: number;
   /** Ends a process together with all connections to it. */
   stopNode(node: SimNode): void;
 }
@@ -132,7 +134,7 @@ export class SimNode {
       this.event((core) => {
         if (this.restsUntil > 0 || this.around.world.now - this.heartbeatAt >= HEARTBEAT_MS - TICK_MS / 2)
           this.heartbeat();
-        this.restsUntil = this.around.world.now + PULSE_MS;
+        this.restsUntil = this.around.world.now + this.around.pulseMs;
         const wal = this.wal!;
         core.walSize(wal.bytes(), wal.writtenBytes(), (partition) => wal.firstIndex(partition));
         core.diskSpace(this.disk.freeBytesSync());

@@ -203,7 +203,7 @@ export class Follower {
       const entry = decodeEntry(bytes);
       log.append(head.epoch, bytes, entry);
       machine.prefetch(entry.command);
-      taken += bytes.byteLength;
+      taken += bytes.length;
     }
     this.#replica.took(taken);
     return append.entries.length;

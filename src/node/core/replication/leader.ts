@@ -422,7 +422,7 @@ export class Leader {
     if (progress.state === 'probe') progress.probeOutstanding = true;
     if (entries.length === 0) return;
     let bytes = 0;
-    for (const entry of entries) bytes += entry.byteLength;
+    for (const entry of entries) bytes += entry.length;
     if (progress.roomTaken > 0) this.#host.transfers.sentLess(progress.roomTaken - bytes, true);
     progress.roomTaken = 0;
     if (!progress.votes) this.#host.transfers.sentLogBytes += bytes;

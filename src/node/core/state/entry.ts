@@ -195,28 +195,28 @@ function conditionOf(command: Command): Condition {
 function bodyBytes(command: Command): number {
   switch (command.kind) {
     case 'put':
-      return 4 + command.key.byteLength + 9 + command.value.byteLength;
+      return 4 + command.key.length + 9 + command.value.length;
     case 'delete':
     case 'check':
-      return 4 + command.key.byteLength;
+      return 4 + command.key.length;
     case 'increment':
-      return 4 + command.key.byteLength + 16;
+      return 4 + command.key.length + 16;
     case 'touch':
-      return 4 + command.key.byteLength + 8;
+      return 4 + command.key.length + 8;
     case 'expireSessions':
       return 8;
     case 'expireKeys':
-      return command.due.reduce((sum, { key }) => sum + 12 + key.byteLength, 0);
+      return command.due.reduce((sum, { key }) => sum + 12 + key.length, 0);
     case 'salt':
-      return 4 + command.salted.byteLength + setBytes(command.set);
+      return 4 + command.salted.length + setBytes(command.set);
     case 'sub':
-      return 4 + command.salted.byteLength + 17;
+      return 4 + command.salted.length + 17;
     case 'fold':
-      return 4 + command.salted.byteLength + 16;
+      return 4 + command.salted.length + 16;
     case 'batch':
       return command.items.reduce((sum, item) => sum + nestedBytes(item), 0);
     case 'once':
-      return 4 + command.record.byteLength + FINGERPRINT_BYTES + 8 + nestedBytes(command.write);
+      return 4 + command.record.length + FINGERPRINT_BYTES + 8 + nestedBytes(command.write);
     default:
       return 0;
   }
@@ -316,12 +316,12 @@ function putNested(buffer: Buffer, offset: number, command: WriteCommand): numbe
 /** Reads what `putNested` wrote, one after the other, up to the end of the bytes. */
 function readNested(bytes: Buffer): WriteCommand[] {
   const commands: WriteCommand[] = [];
-  for (let offset = 0; offset < bytes.byteLength; ) {
+  for (let offset = 0; offset < bytes.length; ) {
     const end = offset + 4 + bytes.readUInt32LE(offset);
     const kind = COMMANDS[bytes.readUInt8(offset + 4)];
     const condition = CONDITIONS[bytes.readUInt8(offset + 5)];
     const isWrite = kind !== undefined && WRITES.has(kind);
-    if (!isWrite || condition === undefined || end > bytes.byteLength) {
+    if (!isWrite || condition === undefined || end > bytes.length) {
       throw new UnknownEntryError(`entry with a nested command ${bytes[offset + 4]}`);
     }
     const held = readCondition(bytes, offset + 6, condition);
@@ -345,7 +345,7 @@ function readCondition(bytes: Buffer, offset: number, kind: Condition['kind']): 
 
 function readPut(bytes: Buffer, offset: number, end: number, condition: Condition): KeyCommand {
   const key = readKey(bytes, offset);
-  const keyEnd = offset + 4 + key.byteLength;
+  const keyEnd = offset + 4 + key.length;
   if (keyEnd + 9 > end) throw new RangeError('a put beyond its end');
   const expiresAt = readU64(bytes, keyEnd + 1);
   return {
@@ -372,7 +372,7 @@ function readBatch(bytes: Buffer): WriteCommand {
 
 function readOnce(bytes: Buffer): Command {
   const record = readKey(bytes, 0);
-  const offset = 4 + record.byteLength;
+  const offset = 4 + record.length;
   const fingerprint = bytes.subarray(offset, offset + FINGERPRINT_BYTES);
   const keptUntil = readU64(bytes, offset + FINGERPRINT_BYTES);
   const [write, ...more] = readNested(bytes.subarray(offset + FINGERPRINT_BYTES + 8));
@@ -382,12 +382,12 @@ function readOnce(bytes: Buffer): Command {
 
 function readSalt(bytes: Buffer): Command {
   const salted = readKey(bytes, 0);
-  return { kind: 'salt', salted, set: decodeSet(bytes.subarray(4 + salted.byteLength)) };
+  return { kind: 'salt', salted, set: decodeSet(bytes.subarray(4 + salted.length)) };
 }
 
 function readSub(bytes: Buffer): Command {
   const salted = readKey(bytes, 0);
-  const offset = 4 + salted.byteLength;
+  const offset = 4 + salted.length;
   const action = ACTIONS[bytes.readUInt8(offset)];
   if (action === undefined || action === '') throw new UnknownEntryError('entry with an unknown action');
   const counter = { id: readU64(bytes, offset + 1), delta: bytes.readBigInt64LE(offset + 9) };
@@ -396,29 +396,29 @@ function readSub(bytes: Buffer): Command {
 
 function readFold(bytes: Buffer): Command {
   const salted = readKey(bytes, 0);
-  const offset = 4 + salted.byteLength;
+  const offset = 4 + salted.length;
   return { kind: 'fold', salted, id: readU64(bytes, offset), sum: bytes.readBigInt64LE(offset + 8) };
 }
 
 /** Writes a key and its length; returns the offset behind it. */
 function putKey(buffer: Buffer, offset: number, key: Uint8Array): number {
-  buffer.writeUInt32LE(key.byteLength, offset);
+  buffer.writeUInt32LE(key.length, offset);
   buffer.set(key, offset + 4);
-  return offset + 4 + key.byteLength;
+  return offset + 4 + key.length;
 }
 
 function readKey(buffer: Buffer, offset: number): Buffer {
   const end = offset + 4 + buffer.readUInt32LE(offset);
-  if (end > buffer.byteLength) throw new UnknownEntryError('entry with a key beyond its end');
+  if (end > buffer.length) throw new UnknownEntryError('entry with a key beyond its end');
   return buffer.subarray(offset + 4, end);
 }
 
 function readDue(buffer: Buffer, start: number): DueKey[] {
   const due: DueKey[] = [];
-  for (let offset = start; offset < buffer.byteLength; ) {
+  for (let offset = start; offset < buffer.length; ) {
     const key = readKey(buffer, offset + 8);
     due.push({ key, expiresAt: readU64(buffer, offset) });
-    offset += 12 + key.byteLength;
+    offset += 12 + key.length;
   }
   return due;
 }
@@ -426,8 +426,8 @@ function readDue(buffer: Buffer, start: number): DueKey[] {
 /** Reads epoch and index without decoding the rest. Throws `UnknownEntryError` on bytes that are no entry. */
 export function peekEntry(bytes: Uint8Array): { epoch: number; index: number } {
   const buffer = asBuffer(bytes);
-  if (buffer.byteLength < HEADER_BYTES || buffer[0] !== FORMAT) {
-    throw new UnknownEntryError(`entry of ${buffer.byteLength} bytes with format ${buffer[0]}`);
+  if (buffer.length < HEADER_BYTES || buffer[0] !== FORMAT) {
+    throw new UnknownEntryError(`entry of ${buffer.length} bytes with format ${buffer[0]}`);
   }
   const epoch = readU64(buffer, 4);
   const index = readU64(buffer, 12);
@@ -481,7 +481,7 @@ function decodeBody(
   kind: Exclude<(typeof COMMANDS)[number], ''>,
   condition: Condition,
 ): Command {
-  if (kind === 'put') return readPut(buffer, offset, buffer.byteLength, condition);
+  if (kind === 'put') return readPut(buffer, offset, buffer.length, condition);
   if (kind === 'establish' || kind === 'tick' || kind === 'scrub') return { kind };
   if (kind === 'expireSessions') return { kind, before: readU64(buffer, offset) };
   if (kind === 'expireKeys') return { kind, due: readDue(buffer, offset) };
@@ -491,7 +491,7 @@ function decodeBody(
   if (kind === 'sub') return readSub(buffer.subarray(offset));
   if (kind === 'fold') return readFold(buffer.subarray(offset));
   const key = readKey(buffer, offset);
-  const keyEnd = offset + 4 + key.byteLength;
+  const keyEnd = offset + 4 + key.length;
   if (kind === 'delete' || kind === 'check') return { kind, key, condition };
   if (kind === 'touch') return { kind, key, expiresAt: readU64(buffer, keyEnd), condition };
   return { kind, key, delta: buffer.readBigInt64LE(keyEnd), expiresAt: readU64(buffer, keyEnd + 8) };

@@ -50,13 +50,19 @@ export interface StoredValue {
 /** Bytes that fail their checksum or format. */
 export class DamagedRowError extends Error {}
 
+/** The keyspace that was encoded last: mostly the next one, too. */
+let last = { keyspace: '', prefix: Uint8Array.of(0) };
+
 /** Builds a user key from keyspace and key. */
 export function userKey(keyspace: string, key: Uint8Array): Uint8Array {
-  const keyspaceBytes = keyspace === '' ? 0 : Buffer.byteLength(keyspace);
-  const buffer = Buffer.allocUnsafe(1 + keyspaceBytes + key.byteLength);
-  buffer[0] = keyspaceBytes;
-  if (keyspaceBytes > 0) buffer.write(keyspace, 1);
-  buffer.set(key, 1 + keyspaceBytes);
+  if (keyspace !== last.keyspace) {
+    const name = Buffer.from(keyspace);
+    last = { keyspace, prefix: Uint8Array.of(name.length, ...name) };
+  }
+  const { prefix } = last;
+  const buffer = Buffer.allocUnsafe(prefix.length + key.length);
+  buffer.set(prefix);
+  buffer.set(key, prefix.length);
   return buffer;
 }
 
@@ -69,7 +75,7 @@ export function splitUserKey(bytes: Uint8Array): { keyspace: string; key: Uint8A
 
 /** Builds a store key. */
 export function storeKey(partition: number, generation: number, table: number, row: Uint8Array): Buffer {
-  const buffer = Buffer.allocUnsafe(PREFIX_BYTES + row.byteLength);
+  const buffer = Buffer.allocUnsafe(PREFIX_BYTES + row.length);
   buffer.writeUInt32BE(partition, 0);
   buffer.writeUInt32BE(generation, 4);
   buffer[8] = table;
@@ -94,7 +100,7 @@ export function rowKey(key: Uint8Array): Uint8Array {
 
 /** Puts a relative key under another partition copy. */
 export function absoluteKey(partition: number, generation: number, relative: Uint8Array): Buffer {
-  const buffer = Buffer.allocUnsafe(8 + relative.byteLength);
+  const buffer = Buffer.allocUnsafe(8 + relative.length);
   buffer.writeUInt32BE(partition, 0);
   buffer.writeUInt32BE(generation, 4);
   buffer.set(relative, 8);
@@ -134,7 +140,7 @@ export interface DueKey {
 
 /** Row key of a value's time to expire: in the order of these times. */
 export function expiryRow(expiresAt: number, key: Uint8Array): Buffer {
-  const buffer = Buffer.allocUnsafe(8 + key.byteLength);
+  const buffer = Buffer.allocUnsafe(8 + key.length);
   buffer.writeBigUInt64BE(BigInt(expiresAt), 0);
   buffer.set(key, 8);
   return buffer;
@@ -143,13 +149,13 @@ export function expiryRow(expiresAt: number, key: Uint8Array): Buffer {
 /** Splits what `expiryRow` made. */
 export function splitExpiryRow(row: Uint8Array): DueKey {
   const buffer = asBuffer(row);
-  if (buffer.byteLength < 9) throw new DamagedRowError('an expiry without a key');
+  if (buffer.length < 9) throw new DamagedRowError('an expiry without a key');
   return { expiresAt: Number(buffer.readBigUInt64BE(0)), key: buffer.subarray(8) };
 }
 
 /** Encodes a value for the row `row`. */
 export function encodeValue(row: Uint8Array, stored: StoredValue): Buffer {
-  const buffer = Buffer.allocUnsafe(VALUE_HEADER_BYTES + stored.value.byteLength);
+  const buffer = Buffer.allocUnsafe(VALUE_HEADER_BYTES + stored.value.length);
   buffer[0] = VALUE_FORMAT;
   buffer[1] = KINDS.indexOf(stored.kind);
   buffer[2] = stored.codec;
@@ -167,7 +173,7 @@ export function encodeValue(row: Uint8Array, stored: StoredValue): Buffer {
 export function decodeValue(row: Uint8Array, bytes: Uint8Array): StoredValue {
   const buffer = asBuffer(bytes);
   const kind = KINDS[buffer[1] ?? 0];
-  if (buffer.byteLength < VALUE_HEADER_BYTES || buffer[0] !== VALUE_FORMAT || !kind) {
+  if (buffer.length < VALUE_HEADER_BYTES || buffer[0] !== VALUE_FORMAT || !kind) {
     throw new DamagedRowError('a value row has no valid header');
   }
   const expected = buffer.readUInt32LE(4);
@@ -185,7 +191,7 @@ export function decodeValue(row: Uint8Array, bytes: Uint8Array): StoredValue {
 
 /** The version of an encoded value, not verified. */
 export function versionOf(bytes: Uint8Array): number {
-  return bytes.byteLength < VALUE_HEADER_BYTES ? 0 : readU64(asBuffer(bytes), 8);
+  return bytes.length < VALUE_HEADER_BYTES ? 0 : readU64(asBuffer(bytes), 8);
 }
 
 const NO_CHECKSUM = Buffer.alloc(4);
@@ -193,12 +199,12 @@ const NO_CHECKSUM = Buffer.alloc(4);
 /** With zeroes in the place of the checksum. */
 function crcOfValue(row: Uint8Array, value: Buffer): number {
   const head = crc32c(NO_CHECKSUM, crc32cBetween(value, 0, 4, crc32c(row)));
-  return crc32cBetween(value, 8, value.byteLength, head);
+  return crc32cBetween(value, 8, value.length, head);
 }
 
 /** Puts a checksum before opaque bytes (rows of all tables but that of values): u32 CRC32C over row key and bytes. */
 export function sealRow(row: Uint8Array, bytes: Uint8Array): Buffer {
-  const buffer = Buffer.allocUnsafe(4 + bytes.byteLength);
+  const buffer = Buffer.allocUnsafe(4 + bytes.length);
   buffer.set(bytes, 4);
   buffer.writeUInt32LE(crc32c(bytes, crc32c(row)), 0);
   return buffer;
@@ -208,7 +214,7 @@ export function sealRow(row: Uint8Array, bytes: Uint8Array): Buffer {
 export function openRow(row: Uint8Array, sealed: Uint8Array): Buffer {
   const buffer = asBuffer(sealed);
   const bytes = buffer.subarray(4);
-  if (buffer.byteLength < 4 || crc32c(bytes, crc32c(row)) !== buffer.readUInt32LE(0)) {
+  if (buffer.length < 4 || crc32c(bytes, crc32c(row)) !== buffer.readUInt32LE(0)) {
     throw new DamagedRowError('a row fails its checksum');
   }
   return bytes;
@@ -233,7 +239,7 @@ export interface AppliedMark {
 
 /** Encodes an applied mark as three u64, and what stands behind it: the salted keys, if there are any (salt-sets.ts). */
 export function encodeApplied(mark: AppliedMark, salts: Uint8Array = NO_BYTES): Buffer {
-  const buffer = Buffer.allocUnsafe(MARK_BYTES + salts.byteLength);
+  const buffer = Buffer.allocUnsafe(MARK_BYTES + salts.length);
   buffer.set(salts, MARK_BYTES);
   writeU64(buffer, 0, mark.index);
   writeU64(buffer, 8, mark.epoch);
@@ -249,6 +255,6 @@ export function behindApplied(bytes: Uint8Array): Uint8Array {
 /** Decodes an applied mark. */
 export function decodeApplied(bytes: Uint8Array): AppliedMark {
   const buffer = asBuffer(bytes);
-  if (buffer.byteLength < MARK_BYTES) throw new DamagedRowError('an applied mark of a wrong size');
+  if (buffer.length < MARK_BYTES) throw new DamagedRowError('an applied mark of a wrong size');
   return { index: readU64(buffer, 0), epoch: readU64(buffer, 8), logTime: readU64(buffer, 16) };
 }

@@ -37,7 +37,7 @@ const ITEM_BYTES = 256;
 
 function weightOf(bytes: Uint8Array, { command }: Entry): number {
   const keys = 'key' in command ? 1 : Math.max(1, keyCommands(command).length);
-  return bytes.byteLength + ITEM_BYTES * keys;
+  return bytes.length + ITEM_BYTES * keys;
 }
 
 /** Hands a record to the WAL and returns its lsn. */
@@ -100,7 +100,7 @@ export class ReplicaLog {
 
   #measure(entry: Uint8Array): void {
     this.#count++;
-    this.#bytes += entry.byteLength;
+    this.#bytes += entry.length;
   }
 
   /** How long its entries are in the mean, by those that came since it was opened; 0: none has. */
@@ -221,7 +221,7 @@ export class ReplicaLog {
     let bytes = 0;
     for (let i = from - this.firstInMemory; i < this.#items.length && result.length < countMax; i++) {
       const item = this.#items[i]!;
-      bytes += item.bytes.byteLength;
+      bytes += item.bytes.length;
       if (result.length > 0 && bytes > bytesMax) break;
       result.push(item.bytes);
     }

@@ -11,6 +11,7 @@
 import { asBuffer, NO_BYTES, readU64, toLatin1, writeU64 } from '../../../common/bytes.ts';
 import { DiskError } from '../../../common/disk/disk.ts';
 import { assert } from '../../../common/errors.ts';
+import { CLIENT_ID_BYTES } from '../../../common/limits.ts';
 import type { StoreView, StoreWrite } from '../../store/index.ts';
 import { applyRequest, isBlind, isEvident, type Need, needsOf, type Values } from './apply.ts';
 import { applySalt } from './apply-salts.ts';
@@ -39,7 +40,7 @@ import {
 } from './layout.ts';
 import { entryOf, type ReplicaLog } from './log.ts';
 import { type KeyEffect, outcomeOf, outcomeRow } from './outcomes.ts';
-import { Overlay, type Writes } from './overlay.ts';
+import { Overlay } from './overlay.ts';
 import { encodeResult, openResult, type WriteResult } from './result.ts';
 import type { SaltSets } from './salt-sets.ts';
 import type { StoreEffect, StoreRead } from './store-queue.ts';
@@ -71,6 +72,22 @@ export interface MachineState {
   readonly checkpointIndex: number;
 }
 
+/** What is to become of the row of a result. */
+interface ResultRow {
+  /** Null: it is released. */
+  readonly result: WriteResult | null;
+  /** The store may have the row from before. */
+  readonly isStored: boolean;
+}
+
+/** The rows of one batch. */
+interface Batch {
+  readonly index: number;
+  readonly values: ReadonlyMap<string, KeyEffect>;
+  readonly results: ReadonlyMap<string, ResultRow>;
+  readonly withDedup: boolean;
+}
+
 interface Fetch {
   /** Its key was written meanwhile. */
   stale: boolean;
@@ -79,10 +96,14 @@ interface Fetch {
 }
 
 /** A batch costs a turn of the store's thread and a mark of its own: fewer rows and bytes wait for the tick. */
-const BATCH_ROWS_MIN = 512;
+const BATCH_ROWS_MIN = 1_024;
 const BATCH_BYTES_MIN = 256 * 1024;
 
 const FETCH_AHEAD_ENTRIES = 64;
+
+function resultName(client: string, sequence: number): string {
+  return `${client}${sequence}`;
+}
 
 /** All of a value that conditions and increments look at. */
 function withoutBytes(stored: StoredValue | null): StoredValue | null {
@@ -100,7 +121,7 @@ export class Machine {
   /** What the entry that is being decided has written, if it does not say so by itself. */
   #effects: KeyEffect[] | null = null;
   readonly #hooks: MachineHooks;
-  readonly #overlay = new Overlay();
+  readonly #overlay = new Overlay<KeyEffect>();
   /** Values fetched for undecided writes; without their bytes, unless these were wanted. Null: absent. */
   readonly #bases = new Map<string, StoredValue | null>();
   /** Undecided entries that need a value, by its key. A hint: a wrong count costs a fetch, never a wrong value. */
@@ -110,13 +131,12 @@ export class Machine {
     current: (key) => this.#current(key),
     write: (key, stored) => this.#writeValue(key, stored),
   };
-  /** Results by row (latin1) that the store has not finished; null: released. */
-  readonly #results = new Map<string, { readonly result: WriteResult | null; readonly index: number }>();
+  /** By client and sequence. */
+  readonly #results = new Overlay<ResultRow>();
   /** Rows of other tables since the last batch was handed to the store. */
   #dirtyRows: StoreWrite[] = [];
   /** Bytes of the values since then, also of those that were overwritten since. */
   #dirtyBytes = 0;
-  #dirtyResults: string[] = [];
   #earliestExpiry = Number.POSITIVE_INFINITY;
   #handedIndex: number;
   #waiting = false;
@@ -311,8 +331,7 @@ export class Machine {
   }
 
   #expireSessions(before: number): void {
-    for (const { client, sequence } of this.dedup.expire(before))
-      this.#writeResult(resultRow(client, sequence), null);
+    for (const { client, sequence } of this.dedup.expire(before)) this.#writeResult(client, sequence, null);
   }
 
   #deduplicate(entry: Entry, requestId: RequestId): WriteResult {
@@ -335,8 +354,8 @@ export class Machine {
     const conditional = !isBlind(command);
     const result = applyRequest(entry, this.#values);
     const released = this.dedup.record(requestId, entry.index, conditional, entry.timestamp);
-    for (const sequence of released) this.#writeResult(resultRow(requestId.client, sequence), null);
-    if (conditional) this.#writeResult(resultRow(requestId.client, requestId.sequence), result);
+    for (const sequence of released) this.#writeResult(requestId.client, sequence, null);
+    if (conditional) this.#writeResult(requestId.client, requestId.sequence, result);
     return result;
   }
 
@@ -364,24 +383,24 @@ export class Machine {
   #writeValue(key: Uint8Array, stored: StoredValue | null): void {
     const name = toLatin1(key);
     const write = { key, stored };
-    this.#overlay.set(name, write);
+    this.#overlay.waiting.set(name, write);
     const fetch = this.#fetching.size === 0 ? undefined : this.#fetching.get(name);
     if (fetch !== undefined) fetch.stale = true;
     this.#effects?.push(write);
-    this.#dirtyBytes += stored?.value.byteLength ?? 0;
-    this.#hooks.wrote(key.byteLength + (stored?.value.byteLength ?? 0));
+    this.#dirtyBytes += stored?.value.length ?? 0;
+    this.#hooks.wrote(key.length + (stored?.value.length ?? 0));
     if (stored === null || stored.expiresAt === 0) return;
     this.#pushRow(TABLE_EXPIRIES, expiryRow(stored.expiresAt, key), NO_BYTES);
     this.#earliestExpiry = Math.min(this.#earliestExpiry, stored.expiresAt);
   }
 
-  /** Stores the result of a write that was not blind, or releases it. */
-  #writeResult(row: Uint8Array, result: WriteResult | null): void {
-    const name = toLatin1(row);
-    this.#results.set(name, { result, index: this.mark.index });
-    this.#dirtyResults.push(name);
-    const key = this.keyOf(TABLE_RESULTS, row);
-    this.#dirtyRows.push({ key, value: result === null ? null : sealRow(row, encodeResult(result)) });
+  /** Stores the result of a write that was not blind, or releases it. Most are released before their batch, and never reach the store. */
+  #writeResult(client: string, sequence: number, result: WriteResult | null): void {
+    const name = resultName(client, sequence);
+    const { waiting } = this.#results;
+    const isStored = waiting.get(name)?.isStored ?? result === null;
+    if (result === null && !isStored) waiting.delete(name);
+    else waiting.set(name, { result, isStored });
   }
 
   // ---------------------------------------------------------------- writes to the store
@@ -398,7 +417,7 @@ export class Machine {
    * is missing in the WAL. So what little there is waits for more, until a tick.
    */
   flushIfLarge(): void {
-    const rows = this.#overlay.waiting + this.#dirtyRows.length;
+    const rows = this.#overlay.waiting.size + this.#results.waiting.size + this.#dirtyRows.length;
     if (rows >= BATCH_ROWS_MIN || this.#dirtyBytes >= BATCH_BYTES_MIN) this.flush();
   }
 
@@ -431,45 +450,40 @@ export class Machine {
     this.#pushRow(TABLE_META, NO_BYTES, encodeApplied(mark, this.salts.encoded));
     if (withDedup) this.#pushRow(TABLE_DEDUP, NO_BYTES, this.dedup.encode(mark.index));
     const batch = this.#dirtyRows;
-    const results = this.#dirtyResults;
+    const results = this.#results.take();
     this.#dirtyRows = [];
-    this.#dirtyResults = [];
     this.#dirtyBytes = 0;
     for (const { key: row, stored } of values.values()) {
       const key = this.keyOf(TABLE_VALUES, row);
       batch.push({ key, value: stored === null ? null : encodeValue(row, stored) });
     }
+    for (const [name, { result }] of results) {
+      const row = resultRow(name.slice(0, CLIENT_ID_BYTES), Number(name.slice(CLIENT_ID_BYTES)));
+      const value = result === null ? null : sealRow(row, encodeResult(result));
+      batch.push({ key: this.keyOf(TABLE_RESULTS, row), value });
+    }
     this.#handedIndex = mark.index;
     this.#hooks.store({
       kind: 'write',
       batch,
-      done: (error) => this.#written(error, mark.index, values, results, withDedup),
+      done: (error) => this.#written(error, { index: mark.index, values, results, withDedup }),
     });
   }
 
-  #written(
-    error: DiskError | null,
-    index: number,
-    values: Writes,
-    results: readonly string[],
-    withDedup: boolean,
-  ): void {
+  #written(error: DiskError | null, { index, values, results, withDedup }: Batch): void {
     if (this.#closed) return;
     if (error !== null) throw error;
     this.#overlay.finish(values);
+    this.#results.finish(results);
     this.appliedIndex = index;
     if (withDedup) this.checkpointIndex = index;
     if (this.#needed.size + this.#bases.size > 0) this.#keepNeeded(values);
-    for (const name of results) {
-      const result = this.#results.get(name);
-      if (result !== undefined && result.index <= index) this.#results.delete(name);
-    }
     this.#hooks.applied(index);
     this.flushIfLarge();
   }
 
   /** Values have left the overlay: what was fetched of their keys is outdated, and undecided entries may count on them. */
-  #keepNeeded(values: Writes): void {
+  #keepNeeded(values: Batch['values']): void {
     for (const [name, { stored }] of values) {
       if (this.#needed.has(name)) this.#bases.set(name, withoutBytes(stored));
       else this.#bases.delete(name);
@@ -508,7 +522,7 @@ export class Machine {
   /** Reads the stored result of a write that was decided before; null when it is released, or cannot be read. */
   readResult(id: RequestId, done: (result: WriteResult | null) => void): void {
     const row = resultRow(id.client, id.sequence);
-    const written = this.#results.get(toLatin1(row));
+    const written = this.#results.get(resultName(id.client, id.sequence));
     if (written !== undefined) return done(written.result);
     this.#hooks.read({
       kind: 'get',

@@ -31,7 +31,8 @@ const EXPLICIT = 0xffff;
 /** Row key of an entry's outcome. */
 export function outcomeRow(index: number): Buffer {
   const row = Buffer.allocUnsafe(8);
-  row.writeBigUInt64BE(BigInt(index), 0);
+  row.writeUInt32BE(Math.floor(index / 2 ** 32), 0);
+  row.writeUInt32BE(index % 2 ** 32, 4);
   return row;
 }
 
@@ -51,7 +52,7 @@ export function outcomeOf(entry: Entry, effects: readonly KeyEffect[]): Buffer |
     if (kind === 'put' || kind === 'delete' || kind === 'touch') parts.push(u16(place));
     else parts.push(explicit(key, stored));
   }
-  return Buffer.concat(parts);
+  return parts.length === 1 ? parts[0]! : Buffer.concat(parts);
 }
 
 function u16(number: number): Buffer {
@@ -62,12 +63,13 @@ function u16(number: number): Buffer {
 
 function explicit(key: Uint8Array, stored: StoredValue | null): Buffer {
   const value = stored === null ? NO_BYTES : encodeValue(key, stored);
-  const head = Buffer.allocUnsafe(10 + key.byteLength);
-  head.writeUInt16LE(EXPLICIT, 0);
-  head.writeUInt32LE(key.byteLength, 2);
-  head.set(key, 6);
-  head.writeUInt32LE(value.byteLength, 6 + key.byteLength);
-  return Buffer.concat([head, value]);
+  const part = Buffer.allocUnsafe(10 + key.length + value.length);
+  part.writeUInt16LE(EXPLICIT, 0);
+  part.writeUInt32LE(key.length, 2);
+  part.set(key, 6);
+  part.writeUInt32LE(value.length, 6 + key.length);
+  part.set(value, 10 + key.length);
+  return part;
 }
 
 /** Returns what an entry has done, in its order. `row`: what `outcomeOf` made of it, without a checksum. Throws `DamagedRowError`. */
@@ -76,7 +78,7 @@ export function effectsOf(entry: Entry, row: Uint8Array | null): readonly KeyEff
   if (row === null) return isEvident(entry) ? commands.map((command) => said(command, entry)) : [];
   const buffer = asBuffer(row);
   const effects: KeyEffect[] = [];
-  for (let at = 0; at < buffer.byteLength; ) {
+  for (let at = 0; at < buffer.length; ) {
     const place = buffer.readUInt16LE(at);
     at += 2;
     if (place !== EXPLICIT) {
@@ -89,7 +91,7 @@ export function effectsOf(entry: Entry, row: Uint8Array | null): readonly KeyEff
     const key = buffer.subarray(at + 4, keyEnd);
     const end = keyEnd + 4 + buffer.readUInt32LE(keyEnd);
     const value = buffer.subarray(keyEnd + 4, end);
-    effects.push({ key, stored: value.byteLength === 0 ? null : decodeValue(key, value) });
+    effects.push({ key, stored: value.length === 0 ? null : decodeValue(key, value) });
     at = end;
   }
   return effects;
