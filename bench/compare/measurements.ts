@@ -205,7 +205,7 @@ export interface Pace {
 }
 
 /** Compactions and the last collections of garbage take longer to end than code takes to become warm. */
-const SETTLE_WARM_UPS = 3;
+const SETTLE_WARM_UPS = 8;
 
 /** Returns how long a cluster is left alone before it counts as idle. */
 export function settleSecondsOf({ warmUpSeconds }: Pace): number {

@@ -1,11 +1,23 @@
 /**
  * The one slow timer of a process. An idle process costs what its wake-ups cost, whatever it does in them: so all that has to be
- * done now and then is done in the same one. It keeps no process alive, and is gone with its last listener.
+ * done now and then is done in the same one. Pulses fall on the same moments of the clock in all processes, so that messages
+ * find their receivers awake. It keeps no process alive, and is gone with its last listener.
  */
 import { PULSE_MS } from './limits.ts';
 
 const listeners = new Set<() => void>();
 let timer: NodeJS.Timeout | undefined;
+
+/** `leastMs`: a timer that comes a little early must not meet the same moment again. */
+function nextPulse(leastMs: number): NodeJS.Timeout {
+  const phaseMs = (performance.timeOrigin + performance.now() + leastMs) % PULSE_MS;
+  return setTimeout(pulse, leastMs + PULSE_MS - phaseMs).unref();
+}
+
+function pulse(): void {
+  timer = nextPulse(PULSE_MS / 4);
+  for (const each of listeners) each();
+}
 
 /** Runs something with every pulse, or every so many, until the function that it returns is called. */
 export function onPulse(run: () => void, every = 1): () => void {
@@ -14,12 +26,10 @@ export function onPulse(run: () => void, every = 1): () => void {
     if (++pulses % every === 0) run();
   };
   listeners.add(listener);
-  timer ??= setInterval(() => {
-    for (const each of listeners) each();
-  }, PULSE_MS).unref();
+  timer ??= nextPulse(0);
   return () => {
     if (!listeners.delete(listener) || listeners.size > 0) return;
-    clearInterval(timer);
+    clearTimeout(timer);
     timer = undefined;
   };
 }

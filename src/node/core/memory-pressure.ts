@@ -12,30 +12,36 @@ const LED_UNAPPLIED_BYTES_MAX = 32 * 1024 * 1024;
  */
 const COMMITTED_UNAPPLIED_BYTES_MAX = 96 * 1024 * 1024;
 
-/** Bounds that are reached. */
-export interface MemoryPressure {
+/** Which bounds are reached. */
+export class MemoryPressure {
   /** By what is led here. */
-  readonly overloaded: boolean;
+  overloaded = false;
   /** By the deduplication tables. */
-  readonly dedupFull: boolean;
+  dedupFull = false;
   /** By what is committed and waits to be applied. */
-  readonly applyBehind: boolean;
-}
+  applyBehind = false;
+  /** The deduplication tables as they were last seen, by partition, and their sum. */
+  readonly #tables = new Map<number, number>();
+  #remembered = 0;
 
-/** Weighs the replicas of a node. */
-export function weigh(replicas: Iterable<Replica>): MemoryPressure {
-  let led = 0;
-  let committed = 0;
-  let remembered = 0;
-  for (const { log, machine, leading, usable } of replicas) {
-    remembered += machine.dedup.weight;
-    if (!usable || machine.appliedIndex >= log.lastIndex) continue;
-    committed += log.weightBetween(machine.appliedIndex, log.commitIndex);
-    if (leading !== null) led += log.weightBetween(machine.appliedIndex, log.lastIndex);
+  /** Weighs all replicas of the node, or only those that are not at rest: the others have nothing to apply, and do not change. */
+  weigh(drivers: Iterable<{ readonly replica: Replica }>, areAll: boolean): void {
+    let led = 0;
+    let committed = 0;
+    if (areAll) {
+      this.#tables.clear();
+      this.#remembered = 0;
+    }
+    for (const { replica } of drivers) {
+      const { log, machine, leading, usable, partition } = replica;
+      this.#remembered += machine.dedup.weight - (this.#tables.get(partition) ?? 0);
+      this.#tables.set(partition, machine.dedup.weight);
+      if (!usable || machine.appliedIndex >= log.lastIndex) continue;
+      committed += log.weightBetween(machine.appliedIndex, log.commitIndex);
+      if (leading !== null) led += log.weightBetween(machine.appliedIndex, log.lastIndex);
+    }
+    this.overloaded = led > LED_UNAPPLIED_BYTES_MAX;
+    this.dedupFull = this.#remembered > SESSION_BYTES_MAX;
+    this.applyBehind = committed > COMMITTED_UNAPPLIED_BYTES_MAX;
   }
-  return {
-    overloaded: led > LED_UNAPPLIED_BYTES_MAX,
-    dedupFull: remembered > SESSION_BYTES_MAX,
-    applyBehind: committed > COMMITTED_UNAPPLIED_BYTES_MAX,
-  };
 }

@@ -35,8 +35,9 @@ import {
 } from './host/index.ts';
 import { HotKeyFinder, nodeOfAnswer, SaltPolicy } from './hot-keys/index.ts';
 import type { Leadership, Shared } from './leadership.ts';
-import { weigh } from './memory-pressure.ts';
+import { MemoryPressure } from './memory-pressure.ts';
 import { ReadViews, scanView, WatchLoad } from './reads/index.ts';
+import type { ReplicaDriver } from './replica-driver.ts';
 import { ReplicaSet } from './replica-set.ts';
 import { Checkpoints } from './replication/index.ts';
 import { ScrubScheduler } from './scrub/index.ts';
@@ -84,6 +85,9 @@ export class NodeCore implements Host {
   /** Replaced rather than emptied: V8 puts the new table of an old set into the old generation. */
   #dirty = new Set<number>();
   #awaiting = new Set<number>();
+  /** Partitions that something has happened to since a tick found them at rest. */
+  #awake = new Set<number>();
+  readonly #pressure = new MemoryPressure();
   readonly #requests: OpenRequests;
   readonly #reads = new StoreReads(STORE_READS_MAX, (read) => this.store(read));
   readonly #cache = new TopologyCache();
@@ -142,12 +146,21 @@ export class NodeCore implements Host {
     this.views.tick();
     this.isBeat = this.now >= this.#nextBeatAt;
     if (this.isBeat) this.#nextBeatAt = this.now + BEAT_MS - BEAT_EARLY_MS;
-    for (const driver of this.replicas.drivers.values()) if (this.isBeat || !driver.isAtRest) driver.tick();
-    const weights = weigh(this.replicas.byPartition.values());
-    this.overloaded = weights.overloaded;
-    this.dedupFull = weights.dedupFull;
-    this.applyBehind = weights.applyBehind;
+    const drivers = this.isBeat ? [...this.replicas.drivers.values()] : this.#awakeDrivers();
+    this.#awake = new Set();
+    for (const driver of drivers) {
+      driver.tick();
+      if (!driver.isAtRest) this.#awake.add(driver.replica.partition);
+    }
+    this.#pressure.weigh(drivers, this.isBeat);
+    this.overloaded = this.#pressure.overloaded;
+    this.dedupFull = this.#pressure.dedupFull;
+    this.applyBehind = this.#pressure.applyBehind;
     this.#checkpoints.tick();
+  }
+
+  #awakeDrivers(): ReplicaDriver[] {
+    return [...this.#awake].flatMap((partition) => this.replicas.drivers.get(partition) ?? []);
   }
 
   /** A peer link to `node` came up anew: messages sent before may be lost. */
@@ -260,6 +273,7 @@ export class NodeCore implements Host {
       return this.fail(handle, new RingkeepError('CROSS_PARTITION', 'the keys of a run have one partition'));
     const driver = this.replicas.drivers.get(partition);
     const { get } = request;
+    this.#awake.add(partition);
     if (driver?.replica.usable === true && get && get.level !== 'READ_LINEARIZABLE' && partition === home) {
       this.hot.note(partition, request);
       return driver.read(handle, userKey(request.keyspace, request.key), get);
@@ -340,7 +354,8 @@ export class NodeCore implements Host {
       for (const partition of partitions) {
         const driver = this.replicas.drivers.get(partition);
         driver?.flush();
-        const report = driver?.takeReport(this.now);
+        if (driver?.isAtRest === false) this.#awake.add(partition);
+        const report = driver?.takeReport(this.now, this.replicas.drivers.size);
         if (report) this.#effects.reports.push(report);
       }
       this.#deliverOwn();
@@ -353,8 +368,7 @@ export class NodeCore implements Host {
   /** Whether a tick every PULSE_MS is enough for now. Any event may end that. */
   get isAtRest(): boolean {
     if (this.#requests.size > 0 || this.#draining || this.#checkpoints.isUnderWay) return false;
-    for (const driver of this.replicas.drivers.values()) if (!driver.isAtRest) return false;
-    return true;
+    return this.#awake.size === 0;
   }
 
   defaultAck(keyspace: string): AckLevel {

@@ -17,6 +17,8 @@ import { type Entry, isSaltCommand, userKey, type WriteResult } from './state/in
 /** A report without news is repeated so often, in case that it was lost, and from then on only after so long, ms. */
 const REPORT_REPEATS = 4;
 const REPORT_UNCHANGED_MS = 30_000;
+/** A node with many replicas tells their indexes less often: 200 reports a second in all. */
+const REPORT_MS_PER_REPLICA = 5;
 /** Between two batches of the store for the few writes of a replica, ms. Each has two rows of its own. */
 const STORE_EVERY_MS = 100;
 
@@ -251,11 +253,11 @@ export class ReplicaDriver {
     return buildReport(this.replica, this.leadership?.leader);
   }
 
-  /** The report, if the last one is old or something has changed that matters at once. */
-  takeReport(now: number): ReplicaReport | null {
+  /** The report, if the last one is old or something has changed that matters at once. `replicas`: of this node. */
+  takeReport(now: number, replicas: number): ReplicaReport | null {
     const last = this.#reported;
     if (last === null || !saysTheSame(last.report, this.replica, this.leadership?.leader)) this.#repeats = 0;
-    else if (now - last.at < REPORT_MS) return null;
+    else if (now - last.at < Math.max(REPORT_MS, replicas * REPORT_MS_PER_REPLICA)) return null;
     else if (!hasTheSameIndexes(last.report, this.replica)) this.#repeats = 0;
     else if (this.#repeats < REPORT_REPEATS) this.#repeats++;
     else if (now - last.at < REPORT_UNCHANGED_MS) return null;

@@ -51,6 +51,9 @@ export interface NodeUpdate {
   readonly reports?: readonly ReplicaReport[];
 }
 
+/** At rest, all partitions are looked at so often, ms; each also when a node tells of it. */
+const REST_STEP_MS = 900;
+
 /** One controller run. `load` comes first. */
 export class Controller {
   /** For operators. */
@@ -66,6 +69,7 @@ export class Controller {
   /** Time of the last tick, and of the last one before which there was anything to do or to tell. */
   #tickedAt = 0;
   #stirredAt = 0;
+  #steppedAt = 0;
 
   constructor(input: ControllerInput) {
     const options = { ...CONTROLLER_DEFAULTS, ...input.options, bootstrap: input.bootstrap };
@@ -107,7 +111,7 @@ export class Controller {
   /** A node's control stream is closed. */
   nodeDetached(now: number, id: string): void {
     this.#context.nodes.detach(now, id);
-    this.#stir();
+    this.stir();
     this.#step(now);
   }
 
@@ -184,12 +188,16 @@ export class Controller {
     if (this.#formation.mode === 'starting') return;
     this.#tickedAt = now;
     this.#context.store.tick(now);
-    for (const { node, verdict } of this.#context.nodes.tick(now)) {
+    const verdicts = this.#context.nodes.tick(now);
+    for (const { node, verdict } of verdicts) {
       this.#context.quietSince = now;
       const { alive, reason } = verdict;
       emit(this.#context, alive ? 'info' : 'warn', alive ? 'node_alive' : 'node_dead', { node, reason });
     }
-    this.#step(now);
+    if (!this.isAtRest || verdicts.length > 0 || now - this.#steppedAt >= REST_STEP_MS) {
+      this.#steppedAt = now;
+      this.#step(now);
+    }
     const { nodes, options } = this.#context;
     this.isAtRest = this.formed && now - this.#stirredAt >= options.restAfterMs && nodes.isCalm(now);
     nodes.expectRareTicks(this.isAtRest);
@@ -216,11 +224,12 @@ export class Controller {
     this.#context.outbox = new Outbox();
     const effects = { ...store.take(), ...outbox, push: this.#takePush() };
     const { cas, reads, seals, prepares, events } = effects;
-    if (cas.length + reads.length + seals.length + prepares.length + events.length > 0) this.#stir();
+    if (cas.length + reads.length + seals.length + prepares.length + events.length > 0) this.stir();
     return effects;
   }
 
-  #stir(): void {
+  /** Ends the rest: there is something to do. */
+  stir(): void {
     this.#stirredAt = this.#tickedAt;
     this.isAtRest = false;
   }

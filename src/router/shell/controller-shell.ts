@@ -175,6 +175,7 @@ export class ControllerShell implements ControlHandler {
 
   #answer<Reply>({ isStored, reply }: Order<Reply>): Reply | Promise<Reply> {
     if (isStored === undefined) return reply();
+    this.#controller.stir();
     this.#schedule();
     return new Promise((resolve, reject) =>
       this.#waiters.add({ isStored, reply: () => resolve(reply()), reject }),
@@ -321,7 +322,7 @@ export class ControllerShell implements ControlHandler {
     }
     if (effects.push !== null) this.#broadcast(effects.push);
     this.#sendOrders(effects);
-    this.#ticker?.rest(this.#waiters.size === 0 && this.#controller.isAtRest);
+    this.#ticker?.rest(this.#controller.isAtRest);
     if (this.formed) this.#controller.moves.measure(performance.now(), this.#sizes);
     for (const waiter of this.#waiters) {
       if (!waiter.isStored?.()) continue;

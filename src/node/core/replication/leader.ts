@@ -38,7 +38,7 @@ export const LEVEL_HEARD_MS = 2_000;
 /** Heartbeats until a follower's bound of staleness is a new one: its clock comes, a quorum confirms, it is echoed. */
 const FRESHNESS_HEARTBEATS = 3;
 
-const NOBODY: readonly string[] = [];
+const NOBODY: readonly never[] = [];
 const NO_ECHO = { echo: 0, echoBoot: 0 };
 
 /** The highest number that `count` of them have reached; -Infinity where there are fewer. Of so few, sorting takes longer. */

@@ -84,6 +84,7 @@ export class ScrubRound {
     const found = status !== null && status.damaged.length + status.differing.length > 0;
     if (status !== null && (this.#running || found)) return status;
     this.#asked ??= blankScrub(this.#replica.partition);
+    this.#replica.touch();
     return this.#asked;
   }
 
