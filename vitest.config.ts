@@ -15,7 +15,11 @@ const EXHAUSTIVE = [
   'test/sim/{sim,rot,copy-turns}.test.ts',
 ];
 /** And those that wait under fake timers: in a shared process they would catch the timers that run out from earlier files. */
-const ON_VIRTUAL_TIME = ['src/client/*/{backlog,lease,lock,lock-contention}.test.ts'];
+const ON_VIRTUAL_TIME = [
+  'src/client/*/{backlog,lease,lock,lock-contention}.test.ts',
+  'src/common/pulse.test.ts',
+  'src/wire/dial/frames.test.ts',
+];
 const SIDE_BY_SIDE = {
   testTimeout: 60_000,
   hookTimeout: 60_000,

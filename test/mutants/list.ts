@@ -7,6 +7,7 @@ import { CONTROLLER_MUTANTS } from './controller.ts';
 import type { Mutant } from './mutant.ts';
 import { READ_MUTANTS } from './reads.ts';
 import { REPLICATION_MUTANTS } from './replication.ts';
+import { REST_MUTANTS } from './rest.ts';
 import { RUN_MUTANTS } from './runs.ts';
 import { STORAGE_MUTANTS } from './storage.ts';
 
@@ -18,4 +19,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...CLIENT_MUTANTS,
   ...READ_MUTANTS,
   ...RUN_MUTANTS,
+  ...REST_MUTANTS,
 ];

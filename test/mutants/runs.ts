@@ -110,4 +110,10 @@ export const RUN_MUTANTS: readonly Mutant[] = [
     edits: [{ in: 'Machine.keepNeeded', call: 'bases.set', to: 'undefined' }],
     test: 'keeps a value known while undecided entries need it',
   },
+  {
+    name: 'a result that the store has is released in memory only',
+    breaks: ['G9'],
+    edits: [{ in: 'Machine.writeResult', variable: 'isStored', to: 'false' }],
+    test: 'stores the results that are not released',
+  },
 ];

@@ -217,6 +217,39 @@ describe('failover', () => {
   });
 });
 
+describe('a controller at rest', () => {
+  function rested(afterMs: number): ScriptedCluster {
+    const cluster = settledCluster();
+    cluster.until('rest', () => cluster.runs[0]!.controller.isAtRest);
+    cluster.run(afterMs);
+    return cluster;
+  }
+
+  it.each([0, 50, 100, 150, 200, 250])(
+    'finds a silent node dead as soon as one that is awake (%i ms on)',
+    (afterMs) => {
+      const cluster = rested(afterMs);
+      cluster.node('n1').stalled = true;
+      cluster.run(550);
+      expect(cluster.named('node_dead')).toEqual([]);
+      cluster.until('its death', () => cluster.named('node_dead').length > 0, 170);
+    },
+  );
+
+  it('is woken by a stream that closes', () => {
+    const cluster = rested(0);
+    cluster.node('n1').up = false;
+    cluster.until('its death', () => cluster.named('node_dead').length > 0, 230);
+  });
+
+  it('holds its own stall against nobody', () => {
+    const cluster = rested(0);
+    const { controller } = cluster.runs[0]!;
+    controller.tick(cluster.now + 5_000);
+    expect(controller.take().events).toEqual([]);
+  });
+});
+
 describe('the store', () => {
   it.each(['lost', 'landed'] as const)(
     'survives writes that end unknown and %s, without repeating one',

@@ -26,9 +26,9 @@ import {
 import type { ClientMessage, ServerIdentity, ServerMessage, Services, StreamEnd } from '../protocol/index.ts';
 import { ServerLoad } from './admission.ts';
 import { DEFAULT_LIMITS, overloaded, type StreamLimits } from './bounds.ts';
-import { FramedCall } from './framed-call.ts';
 import type { Host } from './host.ts';
 import { Port } from './port.ts';
+import { ServedFrames } from './served-frames.ts';
 import { StandardServices } from './standard-services.ts';
 import {
   type Call,
@@ -126,7 +126,7 @@ class ListeningServer implements WireServer {
         name in this.#streams &&
         (options.identity().protocolMax ?? limits.PROTOCOL_MAX) >= limits.FRAMES_PROTOCOL,
       onFrames: (name, socket) => {
-        const call = new FramedCall(name, socket);
+        const call = new ServedFrames(name, socket);
         this.#streams[name]!(call, call);
       },
       onOther: (socket) => this.#injector.injectConnection(socket),

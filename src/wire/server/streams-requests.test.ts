@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import {
   IDENTITY,
   listen,
@@ -12,6 +12,7 @@ import {
   valueReply,
 } from '../../../test/support/fixtures/wire.ts';
 import { RingkeepError } from '../../common/errors.ts';
+import { FRAMES_PROTOCOL, PROTOCOL_MAX } from '../../common/limits.ts';
 import type { KeyValueHandler } from '../protocol/contract.ts';
 import type { Hello } from '../protocol/messages.ts';
 import type { StreamLimits } from './bounds.ts';
@@ -21,6 +22,19 @@ const cleanups: (() => unknown)[] = [];
 afterEach(async () => {
   for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
 });
+
+/** The highest version of the clients: with 4 they speak gRPC, else frames. */
+let protocolMax = PROTOCOL_MAX;
+const TRANSPORTS = [
+  ['frames', PROTOCOL_MAX],
+  ['gRPC', FRAMES_PROTOCOL - 1],
+] as const;
+
+function useProtocol(version: number): void {
+  beforeEach(() => {
+    protocolMax = version;
+  });
+}
 
 async function serve(
   keyValue: KeyValueHandler,
@@ -32,12 +46,18 @@ async function serve(
 }
 
 function connect(server: WireServer, hello: Partial<Hello> = {}, sendBytesMax?: number): SeenClient {
-  const client = openClient(server.address, hello, sendBytesMax === undefined ? {} : { sendBytesMax });
+  const client = openClient(
+    server.address,
+    { protocolMax, ...hello },
+    sendBytesMax === undefined ? {} : { sendBytesMax },
+  );
   cleanups.push(() => client.session.close());
   return client;
 }
 
-describe('Session', () => {
+describe.each(TRANSPORTS)('Session by %s', (_transport, version) => {
+  useProtocol(version);
+
   it('carries thousands of requests, many per message, each answered once', async () => {
     const handler = recorder(receiptReply);
     const server = await serve(handler);
@@ -191,7 +211,9 @@ describe('Session', () => {
   });
 });
 
-describe('flow control of a session', () => {
+describe.each(TRANSPORTS)('flow control of a session by %s', (_transport, version) => {
+  useProtocol(version);
+
   it('hands over at most twice the credit and refuses the rest of the message with OVERLOADED', async () => {
     const handler = recorder();
     const server = await serve(handler, { limits: { inFlightMax: 10 } });

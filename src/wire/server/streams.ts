@@ -48,7 +48,7 @@ import { StreamAdmission } from './admission.ts';
 import { overloaded } from './bounds.ts';
 import { type Host, orRefuse } from './host.ts';
 
-/** What is used of a gRPC server call; framed-call.ts has the same. */
+/** What is used of a gRPC server call; served-frames.ts has the same. */
 export interface Call<Message> extends EventEmitter {
   readonly request?: Hello;
   write(message: Message, taken: () => void): boolean;

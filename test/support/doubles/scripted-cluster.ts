@@ -4,6 +4,7 @@
  * missing from an established leader's log, and no entry is truncated at or below a commit index.
  */
 import { assert } from '../../../src/common/errors.ts';
+import { PULSE_MS } from '../../../src/common/limits.ts';
 import { createRandom } from '../../../src/common/random.ts';
 import { type AckLevel, type PartitionRecord, quorumSize } from '../../../src/common/topology.ts';
 import { Controller } from '../../../src/router/controller/controller.ts';
@@ -151,7 +152,7 @@ export class ScriptedCluster {
       if (run.paused) continue;
       this.connect(run);
       for (const node of this.nodes.values()) if (node.up && !node.stalled) this.speak(run, node);
-      run.controller.tick(this.now);
+      if (!run.controller.isAtRest || this.now % PULSE_MS < STEP_MS) run.controller.tick(this.now);
       this.deliver(run);
     }
   }

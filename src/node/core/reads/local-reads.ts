@@ -153,6 +153,8 @@ export class LocalReads {
     const { maxStalenessMs } = read.get;
     const age = this.#age();
     if (age === Number.POSITIVE_INFINITY || (maxStalenessMs > 0 && age > maxStalenessMs)) return false;
+    if (this.#replica.leading === null && this.#replica.freshness.isBeingRenewed(age, this.#host.now))
+      return false;
     // Told as of now: what is read later is as fresh at least, but not known to be fresher.
     this.#gets.add(read.handle, read.key, age, true);
     return true;

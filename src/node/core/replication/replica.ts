@@ -12,6 +12,7 @@ import {
   type Outcome,
   RingkeepError,
 } from '../../../common/errors.ts';
+import { BEAT_MS } from '../../../common/limits.ts';
 import type { PartitionRecord, Replica as ReplicaName } from '../../../common/topology.ts';
 import type { Page, PageRange } from '../../store/index.ts';
 import type { ReplicaMeta } from '../../wal/index.ts';
@@ -288,6 +289,8 @@ export class Replica {
 
 /** A replica asks for frequent heartbeats for so long after a stale read, ms. */
 const WANTED_MS = 60_000;
+/** A leader at rest needs two of its ticks to renew the bound, ms. */
+const RENEWAL_MS = 100;
 
 /** Times that wait for their index to be decided. */
 const WAITING_MAX = 64;
@@ -303,12 +306,19 @@ export class Freshness {
   #at = Number.NEGATIVE_INFINITY;
   readonly #waiting: { index: number; at: number }[] = [];
   #wantedUntil = Number.NEGATIVE_INFINITY;
+  #renewedBy = Number.NEGATIVE_INFINITY;
 
   /** A stale read has come. Returns whether it is the first for long. */
   want(now: number): boolean {
     const isFirst = !this.isWanted(now);
     this.#wantedUntil = now + WANTED_MS;
+    if (isFirst) this.#renewedBy = now + RENEWAL_MS;
     return isFirst;
+  }
+
+  /** Whether an age is so high only because the leader was at rest, and about to fall. */
+  isBeingRenewed(ageMs: number, now: number): boolean {
+    return now < this.#renewedBy && ageMs > BEAT_MS && ageMs <= 4 * BEAT_MS;
   }
 
   isWanted(now: number): boolean {

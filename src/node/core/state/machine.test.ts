@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { increment, key, MachineBench, put } from '../../../../test/support/fixtures/machine-bench.ts';
 import { NO_CONDITION } from './entry.ts';
-import { storeKey, TABLE_VALUES } from './layout.ts';
+import { storeKey, TABLE_RESULTS, TABLE_VALUES } from './layout.ts';
 import type { WriteResult } from './result.ts';
 
 let bench: MachineBench;
@@ -172,6 +172,24 @@ describe('the state machine', () => {
     // Nothing is kept beyond that.
     appendIncrement();
     expect(bench.reads).toBe(2);
+  });
+
+  it('stores the results that are not released by their batch, and removes them when they are', () => {
+    const sequences = (): number[] =>
+      [...bench.rows.keys()]
+        .filter((name) => name.charCodeAt(8) === TABLE_RESULTS)
+        .map((name) => name.charCodeAt(name.length - 1));
+    const write = (...lowWaters: number[]): void => {
+      for (const lowWater of lowWaters) bench.append(increment('n', 1n), { lowWater });
+      bench.advance();
+      bench.store();
+      bench.machine.flush();
+      bench.store();
+    };
+    write(1, 2, 2);
+    expect(sequences()).toEqual([2, 3]);
+    write(3);
+    expect(sequences()).toEqual([3, 4]);
   });
 
   it('fetches the bytes of a known value for a touch, which writes them anew', () => {

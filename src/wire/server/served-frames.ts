@@ -11,7 +11,7 @@ import { FrameReader, frameOf, Liveness, PREFACES, type StreamName } from '../di
 import type { Call, Gate } from './streams.ts';
 
 /** Emits 'data' with each message, and 'cancelled'. A caller that stops writing has gone: there is no half-closed stream. */
-export class FramedCall extends EventEmitter implements Call<unknown>, Gate {
+export class ServedFrames extends EventEmitter implements Call<unknown>, Gate {
   readonly #socket: Socket;
   readonly #peer: string;
   readonly #method: Method<unknown, unknown>;

@@ -1,0 +1,37 @@
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { PULSE_MS } from './limits.ts';
+import { onPulse, Ticker } from './pulse.ts';
+
+beforeEach(() => void vi.useFakeTimers());
+afterEach(() => void vi.useRealTimers());
+
+describe('the pulse', () => {
+  it('serves all listeners from one timer, which goes with the last of them', () => {
+    const [each, third] = [vi.fn(), vi.fn()];
+    const stops = [onPulse(each), onPulse(third, 3)];
+    vi.advanceTimersByTime(12 * PULSE_MS + 1);
+    expect([each.mock.calls.length, third.mock.calls.length, vi.getTimerCount()]).toEqual([12, 4, 1]);
+    for (const stop of stops) stop();
+    expect(vi.getTimerCount()).toBe(0);
+  });
+});
+
+describe('a ticker', () => {
+  it('ticks quickly while awake, with the pulse at rest, and not at all once it is stopped', () => {
+    const tick = vi.fn();
+    const ticker = new Ticker(10, tick);
+    const ticks = (): number => {
+      tick.mockClear();
+      vi.advanceTimersByTime(4 * PULSE_MS + 1);
+      return tick.mock.calls.length;
+    };
+    expect(ticks()).toBe(100);
+    ticker.rest(true);
+    expect(ticks()).toBe(4);
+    ticker.rest(false);
+    expect(ticks()).toBe(100);
+    ticker.stop();
+    ticker.rest(true);
+    expect([ticks(), vi.getTimerCount()]).toEqual([0, 0]);
+  });
+});

@@ -1,0 +1,66 @@
+import { Socket } from 'node:net';
+import fc from 'fast-check';
+import { afterEach, describe, expect, it, vi } from 'vitest';
+import { MESSAGE_BYTES_MAX, PULSE_MS } from '../../common/limits.ts';
+import { FrameReader, frameOf, Liveness, PREFACE_BYTES, PREFACES } from './frames.ts';
+
+const SIGN_OF_LIFE = Buffer.from('ffffffff', 'hex');
+
+describe('frames', () => {
+  it('have prefaces of one length', () => {
+    for (const preface of Object.values(PREFACES)) expect(preface).toHaveLength(PREFACE_BYTES);
+  });
+
+  it('give back their messages however the bytes are cut, and whatever becomes of the chunks', () => {
+    const frames = fc.array(fc.option(fc.uint8Array({ maxLength: 300 })));
+    fc.assert(
+      fc.property(frames, fc.array(fc.integer({ min: 1, max: 400 }), { minLength: 1 }), (sent, cuts) => {
+        const bytes = Buffer.concat(
+          sent.map((message) => (message === null ? SIGN_OF_LIFE : frameOf(message))),
+        );
+        const read: Uint8Array[] = [];
+        const reader = new FrameReader((message) => read.push(message));
+        const chunk = Buffer.alloc(401);
+        for (let at = 0, turn = 0; at < bytes.length; turn++) {
+          const count = bytes.copy(chunk, 1, at, Math.min(bytes.length, at + cuts[turn % cuts.length]!));
+          expect(reader.take(chunk, 1, 1 + count)).toBeNull();
+          at += count;
+        }
+        expect(read.map((message) => [...message])).toEqual(
+          sent.flatMap((message) => (message ? [[...message]] : [])),
+        );
+      }),
+    );
+  });
+
+  it('are refused by their header when they are too long', () => {
+    const header = Buffer.alloc(4);
+    header.writeUInt32BE(MESSAGE_BYTES_MAX + 1);
+    expect(new FrameReader(() => {}).take(header, 0, 4)?.code).toBe('MESSAGE_TOO_LARGE');
+  });
+});
+
+describe('signs of life', () => {
+  afterEach(() => void vi.useRealTimers());
+
+  it('are given while nothing else is said, and missed after a silence', () => {
+    vi.useFakeTimers();
+    const socket = new Socket();
+    const write = vi.spyOn(socket, 'write').mockReturnValue(true);
+    const gone = vi.fn();
+    const liveness = new Liveness(socket, { speakMs: 2 * PULSE_MS, silenceMs: 6 * PULSE_MS, gone });
+    for (let pulses = 0; pulses < 10; pulses++) {
+      vi.advanceTimersToNextTimer();
+      liveness.spoke();
+      liveness.heard();
+    }
+    expect(write).not.toHaveBeenCalled();
+    for (let pulses = 0; pulses < 6; pulses++) vi.advanceTimersToNextTimer();
+    expect(write.mock.calls).toEqual([[SIGN_OF_LIFE], [SIGN_OF_LIFE]]);
+    expect(gone).not.toHaveBeenCalled();
+    vi.advanceTimersToNextTimer();
+    expect(gone).toHaveBeenCalledOnce();
+    socket.emit('close');
+    expect(vi.getTimerCount()).toBe(0);
+  });
+});

@@ -1,0 +1,128 @@
+/** Both transports at one port: who gets which, and what becomes of connections that keep to neither. */
+import { once } from 'node:events';
+import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
+import { afterEach, describe, expect, it } from 'vitest';
+import {
+  listen,
+  openClient,
+  putRequest,
+  receiptReply,
+  recorder,
+  until,
+  valueReply,
+} from '../../../test/support/fixtures/wire.ts';
+import { MESSAGE_BYTES_MAX } from '../../common/limits.ts';
+import { methods } from '../codecs/index.ts';
+import { frameOf, PREFACES, parseAddress } from '../dial/index.ts';
+import { makeHello, type Request } from '../protocol/index.ts';
+
+const cleanups: (() => unknown)[] = [];
+afterEach(async () => {
+  for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
+});
+
+async function serve(handler = recorder(receiptReply), options: Parameters<typeof listen>[1] = {}) {
+  const server = await listen({ keyValue: handler }, options);
+  cleanups.push(() => server.stop(0));
+  return server;
+}
+
+function open(address: string): Socket {
+  const socket = connect({ ...parseAddress(address), noDelay: true }).on('error', () => {});
+  cleanups.push(() => socket.destroy());
+  return socket;
+}
+
+/** Passes connections on to `address`, and notes how each begins. */
+async function tap(address: string): Promise<{ address: string; beginnings: string[]; silence(): void }> {
+  const beginnings: string[] = [];
+  const servers: Socket[] = [];
+  const proxy = createServer((caller) => {
+    const server = open(address);
+    servers.push(server);
+    caller.on('error', () => {}).once('data', (chunk) => beginnings.push(chunk.toString('latin1', 0, 3)));
+    caller.pipe(server).pipe(caller);
+  });
+  await once(proxy.listen(0, '127.0.0.1'), 'listening');
+  cleanups.push(() => proxy.close());
+  const silence = (): void => {
+    for (const server of servers) server.unpipe();
+  };
+  return { address: `127.0.0.1:${(proxy.address() as AddressInfo).port}`, beginnings, silence };
+}
+
+function said(requests: Request[], isFirst = false): Buffer {
+  const hello = isFirst ? makeHello({ role: 'client' }) : null;
+  return frameOf(methods.session.requestSerialize({ hello, requests, cancels: [], credits: [] }));
+}
+
+const OPENING = Buffer.concat([Buffer.from(PREFACES.session), said([], true)]);
+
+describe('the port of a server', () => {
+  it.each([
+    { caller: 5, server: 5, beginnings: ['RIN'] },
+    { caller: 4, server: 5, beginnings: ['PRI'] },
+    { caller: 5, server: 4, beginnings: ['RIN', 'PRI'] },
+  ])(
+    'carries frames only where both know them: $caller to $server',
+    async ({ caller, server, beginnings }) => {
+      const handler = recorder(receiptReply);
+      const way = await tap((await serve(handler, { identity: { protocolMax: server } })).address);
+      const client = openClient(way.address, { protocolMax: caller });
+      cleanups.push(() => client.session.close());
+      client.session.send(putRequest(1));
+      await until(() => client.replies.has(1), 'the reply');
+      expect(way.beginnings).toEqual(beginnings);
+      expect(handler.sessions.map(({ requests }) => requests.length)).toEqual([1]);
+    },
+  );
+
+  it('takes a preface and frames that come byte by byte', async () => {
+    const handler = recorder();
+    const socket = open((await serve(handler)).address);
+    for (const byte of Buffer.concat([OPENING, said([putRequest(7)])]))
+      await new Promise((resolve) => socket.write(Buffer.of(byte), () => setImmediate(resolve)));
+    await until(() => handler.sessions[0]?.requests[0]?.id === 7, 'the request');
+  });
+
+  it.each([
+    ['nothing', Buffer.alloc(0)],
+    ['half a preface', Buffer.from('RINGKEEP/1')],
+    ['a preface without a hello', Buffer.from(PREFACES.session)],
+    ['the preface of a service that it has not', Buffer.from(PREFACES.attach)],
+    ['a frame that is no message', Buffer.concat([OPENING, frameOf(Buffer.from([0x12, 0x7f]))])],
+    [
+      'a frame beyond the limit',
+      Buffer.concat([OPENING, frameOf(Buffer.alloc(MESSAGE_BYTES_MAX + 1)).subarray(0, 4)]),
+    ],
+  ])('closes a connection that says %s, and frees its slot', async (_what, bytes) => {
+    const server = await serve(recorder(), { limits: { helloTimeoutMs: 100 } });
+    const socket = open(server.address).resume();
+    socket.write(bytes);
+    await until(() => socket.destroyed && server.stats().streams === 0, 'the end');
+  });
+
+  it('stops reading frames of a caller that reads no replies, and goes on when it does', async () => {
+    const value = Buffer.alloc(256 * 1024);
+    const handler = recorder(({ id }) => valueReply(id, value));
+    const server = await serve(handler, { limits: { replyBytesMax: 1024 * 1024 } });
+    const socket = open(server.address).pause();
+    socket.write(
+      Buffer.concat([OPENING, ...Array.from({ length: 400 }, (_, at) => said([putRequest(at + 1)]))]),
+    );
+    await until(() => server.stats().replyBytes > 1024 * 1024, 'unread replies');
+    expect(server.stats().replyBytes).toBeLessThan(2 * 1024 * 1024);
+    expect(handler.sessions[0]!.requests.length).toBeLessThan(400);
+    socket.resume();
+    await until(() => handler.sessions[0]!.requests.length === 400, 'all requests');
+  });
+
+  it('is given up by a caller that hears no sign of life, with an unknown outcome', async () => {
+    const way = await tap((await serve()).address);
+    const client = openClient(way.address);
+    await until(() => client.session.ready, 'the welcome');
+    way.silence();
+    await until(() => client.ends.length > 0, 'the end');
+    expect(client.ends).toMatchObject([{ code: 'UNAVAILABLE', outcome: 'unknown' }]);
+  });
+});

@@ -1,0 +1,42 @@
+/** Deliberate bugs in what keeps an idle cluster quiet, and in frames. */
+import type { Mutant } from './mutant.ts';
+
+/** A part of list.ts. */
+export const REST_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'replicas at rest miss the beat',
+    breaks: [13],
+    edits: [{ in: 'NodeCore.tick', variable: 'drivers', to: 'this.#awakeDrivers()' }],
+    test: 'sends one heartbeat to each follower with every beat',
+  },
+  {
+    name: 'a leader rests before it has told its commit',
+    breaks: [13],
+    edits: [{ in: 'Leader.isAtRest', read: 'commitSent', to: 'Infinity' }],
+    test: 'is woken by a write, and rests again only when',
+  },
+  {
+    name: 'a leader rests beside a follower that cannot wake it',
+    breaks: [12],
+    edits: [{ in: 'Leader.isAtRest', call: 'speaks', to: 'true' }],
+    test: 'is not at rest as the leader of a node of protocol 4',
+  },
+  {
+    name: 'a stale read wakes no leader',
+    breaks: [12],
+    edits: [{ in: 'Follower.onStaleRead', returns: 'undefined' }],
+    test: 'answers the first stale read with a bound below a beat',
+  },
+  {
+    name: 'the controller rests while a node is silent',
+    breaks: [13],
+    edits: [{ in: 'NodeRegistry.isCalm', returns: 'true' }],
+    test: 'finds a silent node dead as soon as one that is awake',
+  },
+  {
+    name: 'frames are read behind a closed gate',
+    breaks: ['G9'],
+    edits: [{ in: 'ServedFrames.close', returns: 'undefined' }],
+    test: 'stops reading frames of a caller that reads no replies',
+  },
+];
