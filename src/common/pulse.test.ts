@@ -17,6 +17,18 @@ describe('the pulse', () => {
 });
 
 describe('a ticker', () => {
+  it('tells of a stall right after it has woken', () => {
+    const tick = vi.fn();
+    const ticker = new Ticker(10, tick);
+    ticker.rest(true);
+    ticker.rest(false);
+    const now = vi.spyOn(performance, 'now').mockReturnValue(performance.now() + 410);
+    vi.advanceTimersByTime(10);
+    now.mockRestore();
+    ticker.stop();
+    expect(tick.mock.calls).toEqual([[400]]);
+  });
+
   it('ticks quickly while awake, with the pulse at rest, and not at all once it is stopped', () => {
     const tick = vi.fn();
     const ticker = new Ticker(10, tick);

@@ -45,8 +45,8 @@ export function watchLateness(note: typeof onLate): void {
 export class Ticker {
   readonly #quickMs: number;
   readonly #run: (lateMs: number) => void;
-  /** Of the last tick; Infinity: there was none at the present pace. */
-  #tickedAt = Number.POSITIVE_INFINITY;
+  /** Of the next tick, at the latest. */
+  #dueAt = Number.POSITIVE_INFINITY;
   #stop: (() => void) | null = null;
   #isResting = false;
 
@@ -75,15 +75,20 @@ export class Ticker {
   }
 
   readonly #tick = (): void => {
-    const now = performance.now();
-    const lateMs = Math.max(0, now - this.#tickedAt - (this.#isResting ? PULSE_MS : this.#quickMs));
-    this.#tickedAt = now;
-    onLate(lateMs);
-    this.#run(lateMs);
+    this.#run(this.#plan());
   };
 
+  /** Notes when the next tick is due. Returns by how much the last one is overdue. */
+  #plan(): number {
+    const now = performance.now();
+    const lateMs = Math.max(0, now - this.#dueAt);
+    this.#dueAt = now + (this.#isResting ? PULSE_MS : this.#quickMs);
+    onLate(lateMs);
+    return lateMs;
+  }
+
   #start(): void {
-    this.#tickedAt = Number.POSITIVE_INFINITY;
+    this.#plan();
     const timer = this.#isResting ? undefined : setInterval(this.#tick, this.#quickMs);
     this.#stop = timer === undefined ? onPulse(this.#tick) : () => clearInterval(timer);
   }

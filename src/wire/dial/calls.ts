@@ -103,7 +103,11 @@ export class FramedCall<Name extends StreamName> implements Call<Name> {
   write(message: Sent<Name>, taken: () => void): void {
     if (this.#instead !== null) return this.#instead.write(message, taken);
     this.#liveness?.spoke();
-    this.#socket.write(frameOf(this.#method.requestSerialize(message)), taken);
+    try {
+      this.#socket.write(frameOf(this.#method.requestSerialize(message)), taken);
+    } catch (cause) {
+      this.#broken(lost('the request cannot be written', cause));
+    }
   }
 
   cancel(): void {
@@ -129,7 +133,9 @@ export class FramedCall<Name extends StreamName> implements Call<Name> {
     else if (this.#answer === preface) {
       const silenceMs = KEEPALIVE_MS + KEEPALIVE_TIMEOUT_MS;
       const gone = () => this.#broken(lost(`no sign of life for ${silenceMs} ms`));
-      this.#liveness = new Liveness(this.#socket, { speakMs: SERVER_KEEPALIVE_MS / 2, silenceMs, gone });
+      const speaks = (muteMs: number, deafMs: number) =>
+        deafMs > KEEPALIVE_MS || muteMs >= SERVER_KEEPALIVE_MS / 2;
+      this.#liveness = new Liveness(this.#socket, { silenceMs, gone, speaks });
     }
     return taken;
   }

@@ -48,7 +48,11 @@ describe('signs of life', () => {
     const socket = new Socket();
     const write = vi.spyOn(socket, 'write').mockReturnValue(true);
     const gone = vi.fn();
-    const liveness = new Liveness(socket, { speakMs: 2 * PULSE_MS, silenceMs: 6 * PULSE_MS, gone });
+    const liveness = new Liveness(socket, {
+      silenceMs: 6 * PULSE_MS,
+      gone,
+      speaks: (muteMs) => muteMs > 2 * PULSE_MS,
+    });
     for (let pulses = 0; pulses < 10; pulses++) {
       vi.advanceTimersToNextTimer();
       liveness.spoke();

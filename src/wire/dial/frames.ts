@@ -4,7 +4,7 @@
  *
  *   caller   preface of the method, 24 bytes of ASCII | frames
  *   server   the same preface                         | frames
- *   frame    u32 BE length | message;  length 0xffffffff: no message, only a sign of life
+ *   frame    u32 BE length | message;  length 0xffffffff: no message, only a sign of life, which a server answers with one
  *
  * A preface is as long as that of HTTP/2 and ends like a request of HTTP/1, so a server that does not know it refuses at once.
  * INVARIANT: a frame holds at most twice the memory of what has arrived of it, and is refused beyond MESSAGE_BYTES_MAX.
@@ -40,12 +40,14 @@ export function frameOf(message: Uint8Array): Buffer {
 /** Cuts what arrives into messages. Each gets memory of its own, so the chunks may be used again. */
 export class FrameReader {
   readonly #onMessage: (message: Buffer) => void;
+  readonly #onSign: () => void;
   #headerLeft = HEADER_BYTES;
   #length = 0;
   #message: Buffer | null = null;
   #filled = 0;
 
-  constructor(onMessage: (message: Buffer) => void) {
+  constructor(onMessage: (message: Buffer) => void, onSign = () => {}) {
+    this.#onSign = onSign;
     this.#onMessage = onMessage;
   }
 
@@ -57,6 +59,7 @@ export class FrameReader {
         if (--this.#headerLeft > 0) continue;
         if (this.#length === NO_MESSAGE) {
           this.#reset();
+          this.#onSign();
           continue;
         }
         if (this.#length > MESSAGE_BYTES_MAX)
@@ -89,35 +92,44 @@ export class FrameReader {
   }
 }
 
-/** Times in ms. */
-export interface LivenessOptions {
-  /** This end gives a sign of life with the first pulse after so long without a word. */
-  readonly speakMs: number;
-  /** The other end is gone after so long a silence. */
+/** What one end makes of silence. */
+export interface LivenessRules {
+  /** The other end is gone after so long, ms. */
   readonly silenceMs: number;
   gone(): void;
+  /** Whether to give a sign of life now, after so long without having spoken, and without having heard, ms. */
+  speaks(muteMs: number, deafMs: number): boolean;
 }
 
 /** Signs of life of one connection, until it closes. It counts pulses, not time: a stall of this process is held against nobody. */
 export class Liveness {
-  #mutePulses = 0;
-  #deafPulses = 0;
+  readonly #socket: Socket;
+  #muteMs = 0;
+  #deafMs = 0;
 
-  constructor(socket: Socket, { speakMs, silenceMs, gone }: LivenessOptions) {
+  constructor(socket: Socket, { silenceMs, gone, speaks }: LivenessRules) {
+    this.#socket = socket;
     const stop = onPulse(() => {
-      if (++this.#deafPulses * PULSE_MS > silenceMs) return gone();
-      if (++this.#mutePulses * PULSE_MS <= speakMs || !socket.writable || socket.writableLength > 0) return;
-      socket.write(SIGN_OF_LIFE);
-      this.spoke();
+      this.#muteMs += PULSE_MS;
+      this.#deafMs += PULSE_MS;
+      if (this.#deafMs > silenceMs) gone();
+      else if (speaks(this.#muteMs, this.#deafMs)) this.giveSign();
     });
     socket.once('close', stop);
   }
 
+  /** Not behind bytes that have not left: these are as good. */
+  giveSign(): void {
+    if (!this.#socket.writable || this.#socket.writableLength > 0) return;
+    this.#socket.write(SIGN_OF_LIFE);
+    this.spoke();
+  }
+
   spoke(): void {
-    this.#mutePulses = 0;
+    this.#muteMs = 0;
   }
 
   heard(): void {
-    this.#deafPulses = 0;
+    this.#deafMs = 0;
   }
 }

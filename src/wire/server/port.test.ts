@@ -11,7 +11,7 @@ import {
   until,
   valueReply,
 } from '../../../test/support/fixtures/wire.ts';
-import { MESSAGE_BYTES_MAX } from '../../common/limits.ts';
+import { MESSAGE_BYTES_MAX, SERVER_KEEPALIVE_MS } from '../../common/limits.ts';
 import { methods } from '../codecs/index.ts';
 import { frameOf, PREFACES, parseAddress } from '../dial/index.ts';
 import { makeHello, type Request } from '../protocol/index.ts';
@@ -34,21 +34,24 @@ function open(address: string): Socket {
 }
 
 /** Passes connections on to `address`, and notes how each begins. */
-async function tap(address: string): Promise<{ address: string; beginnings: string[]; silence(): void }> {
+async function tap(
+  address: string,
+): Promise<{ address: string; beginnings: string[]; cut(from: 'callers' | 'servers'): void }> {
   const beginnings: string[] = [];
-  const servers: Socket[] = [];
+  const sockets = { callers: [] as Socket[], servers: [] as Socket[] };
   const proxy = createServer((caller) => {
     const server = open(address);
-    servers.push(server);
+    sockets.callers.push(caller);
+    sockets.servers.push(server);
     caller.on('error', () => {}).once('data', (chunk) => beginnings.push(chunk.toString('latin1', 0, 3)));
     caller.pipe(server).pipe(caller);
   });
   await once(proxy.listen(0, '127.0.0.1'), 'listening');
   cleanups.push(() => proxy.close());
-  const silence = (): void => {
-    for (const server of servers) server.unpipe();
+  const cut = (from: keyof typeof sockets): void => {
+    for (const socket of sockets[from]) socket.unpipe();
   };
-  return { address: `127.0.0.1:${(proxy.address() as AddressInfo).port}`, beginnings, silence };
+  return { address: `127.0.0.1:${(proxy.address() as AddressInfo).port}`, beginnings, cut };
 }
 
 function said(requests: Request[], isFirst = false): Buffer {
@@ -117,12 +120,17 @@ describe('the port of a server', () => {
     await until(() => handler.sessions[0]!.requests.length === 400, 'all requests');
   });
 
-  it('is given up by a caller that hears no sign of life, with an unknown outcome', async () => {
-    const way = await tap((await serve()).address);
-    const client = openClient(way.address);
-    await until(() => client.session.ready, 'the welcome');
-    way.silence();
-    await until(() => client.ends.length > 0, 'the end');
-    expect(client.ends).toMatchObject([{ code: 'UNAVAILABLE', outcome: 'unknown' }]);
+  it('is given up by a caller when either direction is cut, and kept by one that only says nothing', async () => {
+    const { address } = await serve();
+    const ways = [await tap(address), await tap(address), await tap(address)];
+    const [idle, ...cut] = ways.map((way) => openClient(way.address));
+    cleanups.push(() => idle!.session.close());
+    await until(() => [idle!, ...cut].every(({ session }) => session.ready), 'the welcomes');
+    ways[1]!.cut('callers');
+    ways[2]!.cut('servers');
+    // Before the server's own patience ends.
+    await until(() => cut.every(({ ends }) => ends.length > 0), 'their ends', SERVER_KEEPALIVE_MS * 1.8);
+    for (const { ends } of cut) expect(ends).toMatchObject([{ code: 'UNAVAILABLE', outcome: 'unknown' }]);
+    expect(idle!.ends).toEqual([]);
   });
 });

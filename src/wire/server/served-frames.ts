@@ -28,15 +28,19 @@ export class ServedFrames extends EventEmitter implements Call<unknown>, Gate {
     this.#peer = `${socket.remoteAddress}:${socket.remotePort}`;
     this.#method = methods[name] as Method<unknown, unknown>;
     this.#liveness = new Liveness(socket, {
-      speakMs: KEEPALIVE_MS,
+      // Only for a caller that gets through, or is not read: one whose bytes are lost has to notice.
+      speaks: (muteMs, deafMs) => muteMs >= KEEPALIVE_MS && (deafMs < muteMs || this.#isClosed),
       silenceMs: 2 * SERVER_KEEPALIVE_MS,
       // Who is not read cannot be heard: then it lives as long as it takes what it is sent.
       gone: () => (this.#isClosed && socket.writableLength === 0 ? this.#liveness.heard() : socket.destroy()),
     });
-    const reader = new FrameReader((bytes) => {
-      if (this.#isClosed || this.#held.length > 0) this.#held.push(bytes);
-      else this.#decode(bytes);
-    });
+    const reader = new FrameReader(
+      (bytes) => {
+        if (this.#isClosed || this.#held.length > 0) this.#held.push(bytes);
+        else this.#decode(bytes);
+      },
+      () => this.#liveness.giveSign(),
+    );
     socket.on('data', (chunk: Buffer) => {
       // After the last word, signs of life keep no connection.
       if (this.#hasEnded) return;
@@ -52,12 +56,17 @@ export class ServedFrames extends EventEmitter implements Call<unknown>, Gate {
     return this.#peer;
   }
 
-  write(message: unknown, taken: () => void): boolean {
+  write(message: unknown, taken: () => void): void {
     this.#liveness.spoke();
-    return this.#socket.write(frameOf(this.#method.responseSerialize(message)), () => {
-      if (this.#isClosed) this.#liveness.heard();
-      taken();
-    });
+    try {
+      this.#socket.write(frameOf(this.#method.responseSerialize(message)), () => {
+        if (this.#isClosed) this.#liveness.heard();
+        taken();
+      });
+    } catch {
+      // As with gRPC, a message that cannot be encoded ends its stream alone.
+      this.#socket.destroy();
+    }
   }
 
   /** Goes on reading until the caller closes: bytes left unread would reset the connection, and take the last word with it. */

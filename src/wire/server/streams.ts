@@ -51,7 +51,7 @@ import { type Host, orRefuse } from './host.ts';
 /** What is used of a gRPC server call; served-frames.ts has the same. */
 export interface Call<Message> extends EventEmitter {
   readonly request?: Hello;
-  write(message: Message, taken: () => void): boolean;
+  write(message: Message, taken: () => void): void;
   end(): void;
   getPeer(): string;
 }

@@ -37,6 +37,12 @@ describe('FailureDetector', () => {
     expect(silence).toBeLessThan(800);
   });
 
+  it('lets a node at rest, whose heartbeats are rare, stall as long as one that is awake', () => {
+    const detector = new FailureDetector();
+    detector.connected(0, 'n');
+    expect(silenceUntilDeath(detector, beat(detector, 0, 5_000, 240))).toBe(860);
+  });
+
   it('gives an irregular node more time than a regular one', () => {
     const detector = new FailureDetector({ floorMs: 1_000 });
     detector.connected(0, 'n');

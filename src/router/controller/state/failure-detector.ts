@@ -149,7 +149,10 @@ export class FailureDetector {
       if (gone < disconnectMs) return { alive: true, reason: '', phi };
       return { alive: false, reason: `control stream closed for ${Math.round(gone)} ms`, phi };
     }
-    if (silence < floorMs || phi < phiThreshold) return { alive: true, reason: '', phi };
+    // One whose heartbeats come with the pulse may stall as long as one that is awake.
+    const isResting = (watched.intervals.at(-1) ?? 0) > (HEARTBEAT_MS + PULSE_MS) / 2;
+    if (silence < floorMs + (isResting ? PULSE_MS - HEARTBEAT_MS : 0) || phi < phiThreshold)
+      return { alive: true, reason: '', phi };
     return { alive: false, reason: `no heartbeat for ${Math.round(silence)} ms, phi ${phi.toFixed(1)}`, phi };
   }
 
