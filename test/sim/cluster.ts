@@ -373,6 +373,7 @@ export class Cluster {
       settleMs: world.between(20, 500),
       planEveryMs: world.between(20, 200),
       storeRetryMs: world.between(50, 500),
+      restAfterMs: world.between(30, 300),
     };
     const around = { world, control, store, bootstrap, options };
     return Array.from({ length: shape.controllers }, (_, at) => new SimController(`c${at + 1}`, around));

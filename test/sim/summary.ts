@@ -73,6 +73,8 @@ export const PATHS: readonly string[] = [
   'run of gets',
   'run of writes',
   'run was a duplicate',
+  'ticks of a controller left out',
+  'turns at rest',
   'scan on',
   'scan back',
   'scan of several pages',

@@ -42,7 +42,7 @@ const FAULTS = {
   restored: { weight: 1, inject: control.restored },
   move: { weight: 3, inject: control.move },
   strand: { weight: 4, inject: control.strand },
-  overtake: { weight: 4, inject: control.overtake },
+  overtake: { weight: 6, inject: control.overtake },
   join: { weight: 2, inject: members.join },
   leave: { weight: 2, inject: members.leave },
   factor: { weight: 1, inject: members.factor },
