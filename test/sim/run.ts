@@ -47,6 +47,8 @@ const FORMATION_MS = 10_000;
 const RECOVERY_MS = 20_000;
 /** ... and then every replica has everything within this. */
 const SETTLE_MS = 20_000;
+/** A watcher that is behind may be told one entry with each question, and each may take several reads of a slow store. */
+const WATCHED_ENTRY_MS = 100;
 /** How late a value may end in a cluster that is well. */
 const EXPIRY_LATE_MS = 1_000;
 /** Routers hold nothing within this after the last operation has ended: nodes still have to answer what was given up. */
@@ -192,7 +194,8 @@ function endReaders(cluster: Cluster): void {
   const { readers, ghosts } = cluster;
   const committed = ghosts.map(({ length }) => length);
   readers.finish(committed);
-  reach(cluster, SETTLE_MS, 'watches are told everything', () => readers.open === 0);
+  const limitMs = SETTLE_MS + Math.max(...committed) * WATCHED_ENTRY_MS;
+  reach(cluster, limitMs, 'watches are told everything', () => readers.open === 0);
 }
 
 function reach(cluster: Cluster, limitMs: number, what: string, until: () => boolean): void {
