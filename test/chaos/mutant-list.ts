@@ -117,6 +117,7 @@ export const CHAOS_MUTANTS: Readonly<Record<Guarantee, ChaosMutant>> = {
     bug: named('a follower leaves out one entry in a hundred'),
     faults: 'jitter',
     rounds: 1,
-    key: /^(insert|hasty|early)-\d+$/,
+    // The entries that are left out can be of any workload.
+    key: /./,
   },
 };

@@ -131,7 +131,7 @@ describe.each(['routed', 'direct'] as const)('a client in mode %s', (mode) => {
     const fixture = new Fixture();
     fixture.delta = 0;
     const db = fixture.client(mode);
-    for (let n = 0; n < 30; n++) await db.add('hits', n);
+    for (let n = 0; n < 60; n++) await db.add('hits', n);
     expect(partsOf(fixture.requests)).toHaveLength(3);
     fixture.isSalted = false;
     fixture.reset();
@@ -144,7 +144,9 @@ describe.each(['routed', 'direct'] as const)('a client in mode %s', (mode) => {
   it('sends a retry to the part where the first attempt may have counted, under its id', async () => {
     const fixture = new Fixture();
     const db = fixture.client(mode);
-    for (let n = 0; n < 20; n++) await db.add('hits');
+    // An increment that waits for a session to open is aimed anew, and would go home.
+    await fixture.reconnected(db);
+    await db.add('hits');
     fixture.reset();
     const failed = new Set<string>();
     for (const server of fixture.servers)
@@ -158,11 +160,10 @@ describe.each(['routed', 'direct'] as const)('a client in mode %s', (mode) => {
           isRetry ? fixture.answer(request) : refusal(request, 'UNAVAILABLE', { outcome: 'unknown' }),
         );
       };
-    await Promise.all(Array.from({ length: 30 }, () => db.add('hits')));
-    const parts = partsOf(fixture.requests);
-    expect(parts).toHaveLength(3);
-    expect(fixture.requests).toHaveLength(60);
-    expect(failed.size).toBe(30);
+    await Promise.all(Array.from({ length: 60 }, () => db.add('hits')));
+    expect(partsOf(fixture.requests)).toHaveLength(3);
+    expect(fixture.requests).toHaveLength(120);
+    expect(failed.size).toBe(60);
   });
 
   it('starts over at home, under a fresh id, when a sub-counter is closed', async () => {
