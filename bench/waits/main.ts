@@ -1,0 +1,51 @@
+/**
+ * `npm run bench:waits`: how long a person waits for the commands of a local cluster. Tells each time on stderr, prints a table on stdout,
+ * and writes one JSON document. docs/BENCHMARKS.md has the method. Exit status: 0 when all was measured, whatever the figures are; 1 when
+ * something failed to run.
+ */
+import { join, resolve } from 'node:path';
+import { Command } from 'commander';
+import { count } from '#src/cli/shared/index.ts';
+import { findRoot } from '../servers/machine.ts';
+import { runStudy } from '../study/index.ts';
+import { measureRound, writeRecords } from './measure.ts';
+import { RECORDS, resultsOf, resultsText, type Sample, WAITS, type WaitsDocument } from './table.ts';
+
+interface Flags {
+  readonly records: number;
+  readonly rounds: number;
+  readonly checkout?: string;
+  readonly quick: boolean;
+}
+
+const command = new Command()
+  .description('measure how long up, import, export, scan --count and scale take')
+  .option('--records <n>', 'records of 126 bytes', count(1, 1e9), RECORDS)
+  .option('--rounds <n>', 'each on a new cluster', count(1, 100), 3)
+  .option('--checkout <dir>', 'measure the build there instead of this one')
+  .option('--quick', 'a try: few records, one round', false);
+
+await runStudy<Flags, WaitsDocument>({
+  name: 'waits',
+  command,
+  quick: { records: 5_000, rounds: 1 },
+  suffix: ({ records, checkout }) => (records === RECORDS && checkout === undefined ? '' : '-part'),
+  async run({ records, rounds, checkout }, { directory, stopped, say, failed }, output) {
+    const program = resolve(checkout ?? findRoot(), 'bin/ringkeep.js');
+    const file = join(directory, 'records.jsonl');
+    await writeRecords(file, records);
+    const samples: Sample[] = [];
+    const measured = (sample: Sample): void => {
+      samples.push(sample);
+      say(`  ${WAITS[sample.wait].title}: ${sample.seconds.toFixed(2)} s`);
+    };
+    for (let round = 1; round <= rounds; round++) {
+      say(`round ${round} of ${rounds}`);
+      await measureRound({ program, directory, file, records, stopped, measured }).catch((error: unknown) =>
+        failed(`round ${round}`, error),
+      );
+    }
+    const results = resultsOf(samples, records);
+    await output.publish({ ...output.circumstances(), records, rounds, results }, resultsText(results));
+  },
+});

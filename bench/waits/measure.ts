@@ -1,0 +1,129 @@
+/**
+ * One round of the waits, on one cluster: starts it, fills it, reads it, resizes it, and kills it.
+ * INVARIANT: a time counts only if the result is right: every record is there after each step.
+ */
+import { createWriteStream, rmSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { Readable } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
+import { setTimeout as delay } from 'node:timers/promises';
+import { connect } from '#src/client/index.ts';
+import { partitionOf } from '#src/common/hash.ts';
+import { createRandom, hexId } from '#src/common/random.ts';
+import { Operator } from './operator.ts';
+import type { Sample, Wait } from './table.ts';
+
+/** Of a record, without the end of its line. */
+const RECORD_BYTES = 126;
+const CITIES = ['Lisbon', 'Nairobi', 'Osaka', 'Quito', 'Tallinn', 'Winnipeg'];
+const MEMORY_MS = 100;
+/** The writes that go on while a node is killed: 1,000 a second. */
+const WRITES_PER_TURN = 10;
+const TURN_MS = 10;
+const WARM_UP_MS = 1_000;
+const REQUEST_MS = 120_000;
+
+/** Writes records as JSON Lines, in no order of their keys. */
+export function writeRecords(file: string, records: number): Promise<void> {
+  const random = createRandom(1);
+  const lineOf = (n: number): string => {
+    const id = `user:${(Math.imul(n, 0x9e3779b1) >>> 0).toString(36)}`;
+    const person = { id, city: CITIES[n % CITIES.length], score: random.integer(1e6) };
+    const head = JSON.stringify({ ...person, token: hexId(random.next), note: '' }).slice(0, -2);
+    return `${head.padEnd(RECORD_BYTES - 2, 'the quick brown fox ')}"}\n`;
+  };
+  function* pieces(): Generator<string> {
+    for (let from = 0; from < records; from += 1_000)
+      yield Array.from({ length: Math.min(1_000, records - from) }, (_, at) => lineOf(from + at)).join('');
+  }
+  return pipeline(Readable.from(pieces()), createWriteStream(file));
+}
+
+/** What a round is given. */
+export interface Round {
+  /** `bin/ringkeep.js` of the build that is measured. */
+  readonly program: string;
+  readonly directory: string;
+  readonly file: string;
+  readonly records: number;
+  readonly stopped: AbortSignal;
+  measured(sample: Sample): void;
+}
+
+type Timed = (wait: Wait, step: () => Promise<unknown>) => Promise<void>;
+
+function requireSame(what: string, found: number, expected: number): void {
+  if (found !== expected) throw new Error(`${what}: ${found} instead of ${expected}`);
+}
+
+/** Kills a node under writes. It is whole when every partition takes a write that all replicas have to acknowledge. */
+async function rejoin(operator: Operator, timed: Timed): Promise<void> {
+  const client = connect(operator.url, { mode: 'direct', requestTimeoutMs: REQUEST_MS });
+  const keyspace = client.keyspace('load');
+  const writes: Promise<unknown>[] = [];
+  const failures: unknown[] = [];
+  const writing = setInterval(() => {
+    for (let n = 0; n < WRITES_PER_TURN; n++)
+      writes.push(keyspace.put(`k${writes.length}`, 'value').catch((error) => failures.push(error)));
+  }, TURN_MS);
+  try {
+    const partitions = await client.partitions();
+    const keys = new Map<number, string>();
+    for (let n = 0; keys.size < partitions; n++)
+      keys.set(partitionOf(Buffer.from(`all${n}`), partitions), `all${n}`);
+    await delay(WARM_UP_MS);
+    await timed('rejoin', () => {
+      operator.kill('n2');
+      return Promise.all([...keys.values()].map((key) => keyspace.put(key, 'value', { ack: 'all' })));
+    });
+  } finally {
+    clearInterval(writing);
+    await Promise.all(writes);
+    await client.close();
+  }
+  if (failures.length > 0) throw failures[0];
+}
+
+async function steps(operator: Operator, { directory, file, records }: Round, timed: Timed): Promise<void> {
+  const count = async () =>
+    requireSame('records', JSON.parse(await operator.run('scan', '--count')).count, records);
+  const scale = (nodes: number) => operator.run('scale', '--nodes', `${nodes}`, '--data', operator.data);
+  const output = join(directory, 'export.jsonl');
+  await timed('up', () => operator.up());
+  await timed('import', () => operator.run('import', file, '--key', 'id', '--no-resume'));
+  await operator.killAll();
+  await timed('upAfterKill', () => operator.up());
+  await timed('count', count);
+  await timed('export', () => operator.run('export', output));
+  requireSame('bytes of the export', statSync(output).size, statSync(file).size);
+  rmSync(output);
+  await timed('backup', () => operator.run('export', output, '--with-keys'));
+  rmSync(output);
+  await rejoin(operator, timed);
+  await operator.down();
+  await timed('upAfterStop', () => operator.up());
+  await timed('grow', () => scale(4));
+  await timed('shrink', () => scale(3));
+  await count();
+}
+
+/** Measures every wait once. Rejects at the first step that fails. */
+export async function measureRound(round: Round): Promise<void> {
+  const operator = new Operator(round.program, join(round.directory, 'cluster'), round.stopped);
+  const timed: Timed = async (wait, step) => {
+    const memory: number[] = [];
+    const look = () => memory.push(...[operator.memoryBytes() ?? []].flat());
+    const looking = setInterval(look, MEMORY_MS);
+    const began = performance.now();
+    await step().finally(() => clearInterval(looking));
+    const seconds = (performance.now() - began) / 1_000;
+    look();
+    round.measured({ wait, seconds, memoryBytes: memory.length === 0 ? null : Math.max(...memory) });
+  };
+  try {
+    await steps(operator, round, timed);
+  } finally {
+    await operator.close();
+    rmSync(operator.data, { recursive: true, force: true, maxRetries: 3 });
+  }
+}

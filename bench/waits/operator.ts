@@ -1,0 +1,116 @@
+/**
+ * A person at the command line, with one local cluster: runs `ringkeep` as a program, so that its start counts too.
+ * INVARIANT: only processes that were started here, and their children, get signals; `close` leaves none.
+ */
+import { type ChildProcess, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { createInterface } from 'node:readline';
+import { text } from 'node:stream/consumers';
+import type { ReadyCluster } from '#src/cli/up/cluster.ts';
+import { readProc } from '../servers/sample.ts';
+
+/** What `up --json` prints of its processes. */
+interface ProcessLine {
+  readonly event: string;
+  readonly id: string;
+  readonly pid: number;
+}
+
+function memoryOf(pid: number): number | null {
+  try {
+    const read = (name: string) => readFileSync(`/proc/${pid}/${name}`, 'utf8');
+    return readProc(read('stat'), read('status'))?.rssAnonBytes ?? null;
+  } catch {
+    return null;
+  }
+}
+
+/** See the head of this file. Everything rejects with what the command wrote to stderr. */
+export class Operator {
+  url = '';
+  readonly data: string;
+  readonly #program: string;
+  readonly #stopped: AbortSignal;
+  readonly #children = new Set<ChildProcess>();
+  /** Of the nodes and the router that run, by id. */
+  readonly #pids = new Map<string, number>();
+  #up: ChildProcess | null = null;
+
+  constructor(program: string, data: string, stopped: AbortSignal) {
+    this.#program = program;
+    this.data = data;
+    this.#stopped = stopped;
+  }
+
+  #spawn(args: readonly string[]): { child: ChildProcess; succeeded: Promise<void> } {
+    this.#stopped.throwIfAborted();
+    const child = spawn(process.execPath, [this.#program, ...args, '--json'], {
+      stdio: ['ignore', 'pipe', 'pipe'],
+      env: { ...process.env, RINGKEEP_URL: this.url },
+      signal: this.#stopped,
+    });
+    this.#children.add(child);
+    child.on('close', () => this.#children.delete(child));
+    const succeeded = Promise.all([once(child, 'close'), text(child.stderr)]).then(([[status], said]) => {
+      if (status !== 0) throw new Error(`${args[0]} ended with status ${status}: ${said.trim()}`);
+    });
+    return { child, succeeded };
+  }
+
+  /** Runs a command to its end, and resolves with what it has printed. */
+  async run(...args: string[]): Promise<string> {
+    const { child, succeeded } = this.#spawn(args);
+    return (await Promise.all([text(child.stdout!), succeeded]))[0];
+  }
+
+  /** Resolves when the cluster takes writes. */
+  async up(): Promise<void> {
+    const { child, succeeded } = this.#spawn(['up', '--data', this.data, '--port', '0']);
+    this.#up = child;
+    const lines = createInterface(child.stdout!);
+    lines.on('line', (line) => {
+      const { event, id, pid } = JSON.parse(line) as ProcessLine;
+      if (event === 'ended' || event === 'left') this.#pids.delete(id);
+      if (event === 'restarted' || event === 'joined') this.#pids.set(id, pid);
+    });
+    const [line] = (await Promise.race([once(lines, 'line'), succeeded])) ?? [];
+    const { url, nodes, routers, absent } = JSON.parse(line) as ReadyCluster;
+    if (absent.length > 0) throw new Error(`it runs without ${absent[0]!.id}: ${absent[0]!.reason}`);
+    this.url = url;
+    for (const { id, pid } of [...nodes, ...routers]) this.#pids.set(id, pid);
+  }
+
+  /** Stops the cluster as Ctrl-C does. */
+  async down(): Promise<void> {
+    this.#up!.kill('SIGINT');
+    await once(this.#up!, 'close');
+    this.#pids.clear();
+  }
+
+  /** Kills a node, which `up` starts again. */
+  kill(id: string): void {
+    process.kill(this.#pids.get(id)!, 'SIGKILL');
+  }
+
+  /** Kills the cluster, and `up` with it. */
+  async killAll(): Promise<void> {
+    for (const id of this.#pids.keys()) this.kill(id);
+    this.#up!.kill('SIGKILL');
+    await once(this.#up!, 'close');
+    this.#pids.clear();
+  }
+
+  /** The most anonymous memory that one of its processes has now; null where that is not told. */
+  memoryBytes(): number | null {
+    const pids = [...this.#pids.values(), ...[...this.#children].flatMap(({ pid }) => pid ?? [])];
+    const known = pids.flatMap((pid) => memoryOf(pid) ?? []);
+    return known.length === 0 ? null : Math.max(...known);
+  }
+
+  async close(): Promise<void> {
+    const closed = [...this.#children].map((child) => new Promise((done) => child.once('close', done)));
+    for (const child of this.#children) child.kill();
+    await Promise.all(closed);
+  }
+}

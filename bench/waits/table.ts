@@ -1,0 +1,90 @@
+/**
+ * What people wait for, how long that may take, and the document and text of what was measured. Nothing here runs.
+ * INVARIANT: what was not measured is never met.
+ */
+
+import { table } from '#src/cli/shared/index.ts';
+import { formatBytes } from '#src/common/format.ts';
+import { type Spread, spreadOf, spreadText } from '../report/spread.ts';
+import type { Circumstances, Machine } from '../servers/machine.ts';
+
+/** The bounds hold for so many records. */
+export const RECORDS = 2_000_000;
+
+interface Aim {
+  readonly title: string;
+  readonly unit: 's' | 'records/s';
+  /** A time is at most that, a rate at least. */
+  readonly required: number;
+  readonly goal: number;
+  /** The time may grow with the records. */
+  readonly grows?: true;
+}
+
+/** In the order in which they are shown. */
+export const WAITS = {
+  up: { title: 'a fresh up', unit: 's', required: 2, goal: 1 },
+  upAfterStop: { title: 'up after a clean stop', unit: 's', required: 3, goal: 1.5, grows: true },
+  upAfterKill: { title: 'up after kill -9 of all', unit: 's', required: 3, goal: 1.5, grows: true },
+  import: { title: 'import', unit: 'records/s', required: 30_000, goal: 60_000 },
+  export: { title: 'export', unit: 'records/s', required: 150_000, goal: 300_000 },
+  backup: { title: 'export --with-keys', unit: 'records/s', required: 150_000, goal: 300_000 },
+  count: { title: 'scan --count', unit: 'records/s', required: 400_000, goal: 700_000 },
+  grow: { title: 'scale from 3 nodes to 4', unit: 's', required: 15, goal: 5, grows: true },
+  shrink: { title: 'scale from 4 nodes to 3', unit: 's', required: 15, goal: 5, grows: true },
+  rejoin: { title: 'a killed node is whole again', unit: 's', required: 2, goal: 1, grows: true },
+} as const satisfies Record<string, Aim>;
+
+export type Wait = keyof typeof WAITS;
+
+/** One wait in one round. */
+export interface Sample {
+  readonly wait: Wait;
+  readonly seconds: number;
+  /** The most anonymous memory that one process had meanwhile, servers and command alike; null without Linux's /proc. */
+  readonly memoryBytes: number | null;
+}
+
+/** One wait over all rounds. Bounds are for the records that were measured with. */
+export interface Result extends Omit<Aim, 'grows'> {
+  readonly wait: Wait;
+  readonly figure: Spread | null;
+  readonly memoryBytes: number | null;
+  readonly met: boolean;
+}
+
+/** The JSON document. */
+export interface WaitsDocument extends Circumstances {
+  readonly machine: Machine;
+  readonly records: number;
+  readonly rounds: number;
+  readonly results: readonly Result[];
+}
+
+/** Judges the medians. */
+export function resultsOf(samples: readonly Sample[], records: number): Result[] {
+  return (Object.entries(WAITS) as [Wait, Aim][]).map(([wait, { grows, ...aim }]) => {
+    const own = samples.filter((sample) => sample.wait === wait);
+    const isTime = aim.unit === 's';
+    const values = own.map(({ seconds }) => (isTime ? seconds : records / seconds));
+    const figure = values.length === 0 ? null : spreadOf(values);
+    const factor = grows ? Math.max(1, records / RECORDS) : 1;
+    const required = aim.required * factor;
+    const met = figure !== null && (isTime ? figure.median <= required : figure.median >= required);
+    const memory = own.flatMap(({ memoryBytes }) => memoryBytes ?? []);
+    const memoryBytes = memory.length === 0 ? null : Math.max(...memory);
+    return { wait, ...aim, required, goal: aim.goal * factor, figure, memoryBytes, met };
+  });
+}
+
+/** Returns the results as a table. */
+export function resultsText(results: readonly Result[]): string {
+  const rows = results.map(({ title, unit, figure, required, goal, memoryBytes, met }) => {
+    const show = (value: number) =>
+      unit === 's' ? value.toFixed(2) : Math.round(value).toLocaleString('en');
+    const measured = figure === null ? 'not measured' : spreadText(figure, show);
+    const memory = memoryBytes === null ? '' : formatBytes(memoryBytes);
+    return [title, unit, measured, show(required), show(goal), met ? 'met' : 'not met', memory];
+  });
+  return table([['', '', 'median (lowest–highest)', 'required', 'goal', '', 'memory of a process'], ...rows]);
+}
