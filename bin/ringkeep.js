@@ -10,7 +10,7 @@ const { existsSync } = require('node:fs');
 const { join } = require('node:path');
 
 const NODE_MIN = [20, 19];
-/** A quick command that is still running after this is one that moves much, or runs until it is interrupted. */
+/** A command that is still running after this has started: it moves much, or runs until it is interrupted. */
 const LONG_RUN_MS = 1000;
 const HEAP_GROWING_PERCENT = 400;
 
@@ -27,8 +27,28 @@ function letHeapGrow(percent) {
   require('node:v8').setFlagsFromString(`--heap-growing-percent=${percent}`);
 }
 
+function tuneForLongRun() {
+  letHeapGrow(HEAP_GROWING_PERCENT);
+  // Young collections are short here; shared with other threads, they wait for those to get a core.
+  require('node:v8').setFlagsFromString('--no-parallel-scavenge');
+}
+
+/** Each fdatasync and each LevelDB call holds a thread while it waits for the disk; libuv's default is four. */
+function addThreads() {
+  process.env.UV_THREADPOOL_SIZE = process.env.UV_THREADPOOL_SIZE || '8';
+}
+
+/** RINGKEEP_UNBUNDLED is for profiles and stack traces that name the modules. */
+function isIn(bundle) {
+  return !process.env.RINGKEEP_UNBUNDLED && require('../dist/quick/names.json')[bundle].includes(args[0]);
+}
+
+function load(bundle) {
+  return require('./code-cache.js').loadCached(join(quick, `${bundle}.cjs`), args[0]);
+}
+
 function runQuick() {
-  const bundle = require('./code-cache.js').loadCached(join(quick, 'main.cjs'), args[0]);
+  const bundle = load('main');
   let isLong = false;
   setTimeout(() => {
     isLong = true;
@@ -44,12 +64,19 @@ function runQuick() {
   bundle.exports.main(process.argv);
 }
 
+function runServer() {
+  addThreads();
+  const bundle = load('servers');
+  setTimeout(() => {
+    bundle.save();
+    tuneForLongRun();
+  }, LONG_RUN_MS).unref();
+  bundle.exports.main(process.argv);
+}
+
 function runPlain() {
-  // Each fdatasync and each LevelDB call holds a thread while it waits for the disk; libuv's default is four.
-  process.env.UV_THREADPOOL_SIZE = process.env.UV_THREADPOOL_SIZE || '8';
-  letHeapGrow(HEAP_GROWING_PERCENT);
-  // Young collections are short here; shared with other threads, they wait for those to get a core.
-  require('node:v8').setFlagsFromString('--no-parallel-scavenge');
+  addThreads();
+  tuneForLongRun();
   import('../dist/cli/main.js').then(({ main }) => main(process.argv));
 }
 
@@ -66,8 +93,10 @@ if (major < NODE_MIN[0] || (major === NODE_MIN[0] && minor < NODE_MIN[1])) {
     if (error.code !== 'EPIPE') throw error;
   });
   process.stdout.write(`${require('../package.json').version}\n`);
-} else if (require('../dist/quick/names.json').includes(args[0])) {
+} else if (isIn('main')) {
   runQuick();
+} else if (isIn('servers')) {
+  runServer();
 } else {
   runPlain();
 }

@@ -18,6 +18,7 @@ const PROBE = new URL('trace-put-probe.mjs', import.meta.url).href;
 const checkout = resolve(process.argv[2] ?? join(import.meta.dirname, '..'));
 const folder = mkdtempSync(join(tmpdir(), 'ringkeep-trace-'));
 process.env.RINGKEEP_TRACE_FOLDER = folder;
+process.env.RINGKEEP_UNBUNDLED = '1';
 
 /** Returns the calls since the last time, summed over these processes, by file, name and place of the function. */
 async function takeCalls(pids) {

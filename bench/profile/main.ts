@@ -29,6 +29,7 @@ function runProfiled(folder: string, options: readonly string[]): Promise<Benchm
   const program = join(findRoot(), 'bin/ringkeep.js');
   const child = spawn(process.execPath, [...flags, program, 'bench', '--spawn', '--json', ...options], {
     stdio: ['ignore', 'pipe', 'inherit'],
+    env: { ...process.env, RINGKEEP_UNBUNDLED: '1' },
   });
   let text = '';
   child.stdout.on('data', (chunk: Buffer) => {

@@ -6,7 +6,7 @@ import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:f
 import { dirname, join } from 'node:path';
 import { build } from 'rolldown';
 import { bundleable } from './bundleable.mjs';
-import { buildQuickCommands } from './quick-commands.mjs';
+import { buildCommands } from './commands.mjs';
 
 const DIST = join(import.meta.dirname, '../../dist');
 const OUT = join(DIST, 'package');
@@ -107,6 +107,6 @@ for (const { name, exports } of output.filter(({ isEntry }) => isEntry)) {
   );
   writeFileSync(join(OUT, `${name}.d.ts`), `export * from './cjs/types/${name}/index.js';\n`);
 }
-const quick = await buildQuickCommands();
+const quick = await buildCommands();
 // Last: prepare.mjs knows a finished build by it.
 writeFileSync(join(OUT, 'LICENSES.txt'), licensesOf([...output, ...quick]).join('\n\n'));

@@ -7,17 +7,22 @@ import type { AddCommands } from './shared/index.ts';
 interface CommandRow {
   readonly names: readonly string[];
   readonly load: () => Promise<AddCommands>;
-  readonly isQuick: boolean;
+  /** The file of dist/quick that has it (scripts/package/commands.mjs); null: it runs from the modules in dist. */
+  readonly bundle: 'main' | 'servers' | null;
 }
 
-/** Commands that run from the modules in dist. */
 function plain(names: string, load: CommandRow['load']): CommandRow {
-  return { names: names.split(' '), load, isQuick: false };
+  return { names: names.split(' '), load, bundle: null };
 }
 
-/** Commands that run from one bundle (scripts/package/quick-commands.mjs). They import no library but commander and those of the SDK. */
+/** Short commands. They import no library but commander and those of the SDK. */
 function quick(names: string, load: CommandRow['load']): CommandRow {
-  return { names: names.split(' '), load, isQuick: true };
+  return { names: names.split(' '), load, bundle: 'main' };
+}
+
+/** The processes of a cluster, of which `up` waits for five, and who resizes it. */
+function server(names: string, load: CommandRow['load']): CommandRow {
+  return { names: names.split(' '), load, bundle: 'servers' };
 }
 
 /** Loads a command of lab/ or bench/. They build on src/ and are compiled after it, so the compiler is not shown the way there. */
@@ -27,12 +32,12 @@ function outside(module: string, name: string): CommandRow['load'] {
 
 // biome-ignore format: a row a line
 export const COMMANDS: readonly CommandRow[] = [
-  plain('up', async () => (await import('./up/command.ts')).addUpCommand),
+  server('up', async () => (await import('./up/command.ts')).addUpCommand),
   plain('down', async () => (await import('./up/down.ts')).addDownCommand),
   plain('logs', async () => (await import('./up/logs.ts')).addLogsCommand),
-  plain('node', async () => (await import('./services/commands.ts')).addNodeCommand),
-  plain('router', async () => (await import('./services/commands.ts')).addRouterCommand),
-  plain('scale', async () => (await import('./up/scale.ts')).addScaleCommand),
+  server('node', async () => (await import('./services/commands.ts')).addNodeCommand),
+  server('router', async () => (await import('./services/commands.ts')).addRouterCommand),
+  server('scale', async () => (await import('./up/scale.ts')).addScaleCommand),
   quick('status', async () => (await import('./admin/status.ts')).addStatusCommand),
   quick('rebalance', async () => (await import('./admin/moves.ts')).addRebalanceCommand),
   quick('drain', async () => (await import('./admin/members.ts')).addDrainCommand),

@@ -62,7 +62,7 @@ async function chaos(
   const { status, stdout, stderr } = await runProgram(process.execPath, args, {
     timeoutMs: TIMEOUT_MS,
     // Logs of what was broken are kept.
-    env: { ...process.env, TMPDIR: folder },
+    env: { ...process.env, TMPDIR: folder, RINGKEEP_UNBUNDLED: '1' },
   });
   expect(stdout, stderr).not.toBe('');
   return { status, summary: JSON.parse(stdout) as ChaosSummary, page: await readFile(html, 'utf8'), stderr };
