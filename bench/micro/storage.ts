@@ -32,7 +32,12 @@ export async function addStorage(bench: Bench, directory: string): Promise<() =>
     disk,
     directory: 'wal',
     schedule: (delayMs, run) => void setTimeout(run, delayMs).unref(),
-    listener: { durable: () => durable(), full: () => {}, failed: fail },
+    listener: {
+      durable: () => durable(),
+      full: () => {},
+      failed: fail,
+      damaged: (problem) => fail(new Error(problem)),
+    },
     options: { reserveBytes: 0 },
   });
   wal.append({ type: 'meta', partition: 0, meta: META });

@@ -115,6 +115,7 @@ class NodeShell {
       replicas: this.#runner.core.replicas.byPartition.size,
       tables: this.#directory.store.checked.tables,
       table_check_ms: Math.round(this.#directory.store.checked.ms),
+      summarized_segments: this.#directory.opened.summarized,
       pid: process.pid,
     });
     return {
@@ -169,6 +170,7 @@ class NodeShell {
         if (name === 'replica_damaged' && this.#damage.noteDamaged(event))
           this.#metDamage(new Error(String(event.reason)));
       },
+      walDamaged: (problem) => this.#metDamage(new Error(problem)),
       failed: (error) => this.#failStop(error),
     };
     this.#runner = new CoreRunner(core, this.#directory.store, outputs, options.surroundings?.wall);

@@ -106,6 +106,8 @@ export const PATHS: readonly string[] = [
   'router said SHUTTING_DOWN not_applied',
   'router said UNAVAILABLE not_applied',
   'router said UNAVAILABLE unknown',
+  'start from summaries',
+  'damage found behind a summary',
   'store emptied',
   'store put back',
   'sync failed',

@@ -38,6 +38,7 @@ export {
   SUB_ROWS,
   sealRow,
   shownLost,
+  storedCheckpoint,
   storeKey,
   storeRange,
   TABLE_DEDUP,

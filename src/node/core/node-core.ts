@@ -434,6 +434,15 @@ export class NodeCore implements Host {
     for (const { leader } of this.leaderships()) leader.pause();
   }
 
+  /** The last step of a graceful stop; it has ended when `isCheckpointing` is false. */
+  checkpointBeforeStop(): void {
+    this.#checkpoints.beforeStop();
+  }
+
+  get isCheckpointing(): boolean {
+    return this.#checkpoints.isUnderWay;
+  }
+
   /** Whether nobody waits for an answer and everything that is led here is committed. */
   get settled(): boolean {
     const logs = this.leaderships().map(({ leader }) => leader.replica.log);

@@ -29,6 +29,7 @@ export interface RunnerOutputs {
   sendController(part: { sealReplies?: SealReply[]; reports?: ReplicaReport[] }): void;
   topologyChanged(change: Topology): void;
   event(event: CoreEvent): void;
+  walDamaged(problem: string): void;
   /** Called once. */
   failed(error: Error): void;
 }
@@ -148,6 +149,7 @@ export class CoreRunner {
       this.spaceLow(this.#isSpaceLow);
     },
     failed: (error) => this.fail(new FailStop('the WAL cannot be made durable', error)),
+    damaged: (problem) => this.#outputs.walDamaged(problem),
   };
 
   /** Tells the core whether its disk counts as full: for this, or since the WAL finds no room. */

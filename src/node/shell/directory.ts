@@ -18,7 +18,7 @@ import {
 import type { Log } from '../../common/log.ts';
 import { orDamage, removeStore, StoreDamage } from '../../common/tables/index.ts';
 import type { Topology } from '../../common/topology.ts';
-import type { NodeCoreOptions } from '../core/index.ts';
+import { type NodeCoreOptions, storedCheckpoint } from '../core/index.ts';
 import { FATES, type Findings, isHit, judge, type Verdict } from '../damage/index.ts';
 import { type Format, mendFormat, openFormat, readTopology, TOPOLOGY_NAME } from '../meta/index.ts';
 import { type Mended, type NodeStore, openLevelStore } from '../store/index.ts';
@@ -123,10 +123,14 @@ export class NodeDirectory {
   /** Opens the WAL, and settles what becomes of damaged replicas. */
   async recover(options: NodeCoreOptions, owner: WalOwner): Promise<void> {
     const { store, topology } = this;
-    const found = this.#openWal(owner);
+    const lost = [...store.checked.lost, ...this.mended.flatMap((mended) => mended.lost)];
+    const checkpointOf: OpenWal['checkpointOf'] = (partition, { generation, damaged }) =>
+      // A salvage reads all that the log has.
+      damaged ? 0 : storedCheckpoint(store, partition, generation);
+    const isSound = lost.length === 0 && !this.format.isLogEndLost;
+    const found = this.#openWal(isSound ? { ...owner, checkpointOf } : owner);
     const opened = this.format.isLogEndLost ? withoutEnds(found) : found;
     for (const problem of opened.problems) this.#log.warn('wal_problem', { problem });
-    const lost = [...store.checked.lost, ...this.mended.flatMap((mended) => mended.lost)];
     const verdicts = await judge({ options, store, lost, opened, topology });
     const records = verdicts.flatMap((verdict) => verdict.records);
     this.opened = opened;
@@ -141,7 +145,7 @@ export class NodeDirectory {
     this.#tellAll(opened, verdicts);
   }
 
-  #openWal(owner: WalOwner): OpenedWal {
+  #openWal(owner: WalOwner & Pick<OpenWal, 'checkpointOf'>): OpenedWal {
     const { walSegmentBytes = WAL_DEFAULTS.segmentBytes, walReserveBytes = WAL_DEFAULTS.reserveBytes } =
       this.#options;
     const { dataDirectory, surroundings } = this.#options;

@@ -1,11 +1,11 @@
-/** What a node does before it stops in good order: its leaderships go to others, and who waits is answered. */
+/** What a node does before it stops in good order: its leaderships go to others, who waits is answered, and a checkpoint is made. */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { NodeCore } from '../core/index.ts';
 import type { ControllerLinks } from './controllers.ts';
 import type { CoreRunner } from './core-runner.ts';
 
 const POLL_MS = 20;
-/** Longest wait for commits and answers at the end, also when the grace was used up by waiting for a successor. */
+/** Longest wait for commits, answers and the checkpoint at the end, also when the grace was used up by waiting for a successor. */
 const SETTLE_MS = 500;
 
 /**
@@ -33,4 +33,6 @@ export async function drain(runner: CoreRunner, controllers: ControllerLinks, un
   runner.run(() => core.pauseLeaderships());
   const settleUntil = Date.now() + SETTLE_MS;
   while (!core.settled && Date.now() < settleUntil) await delay(POLL_MS);
+  runner.run(() => core.checkpointBeforeStop());
+  while (core.isCheckpointing && Date.now() < settleUntil) await delay(POLL_MS);
 }

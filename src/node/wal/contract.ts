@@ -78,6 +78,8 @@ export interface WalListener {
   full(full: boolean): void;
   /** fsync or write failed for good: the process must exit. */
   failed(error: DiskError): void;
+  /** A segment that the start has not read is damaged: the next start finds out what that means. */
+  damaged(problem: string): void;
 }
 
 export interface Wal {
@@ -113,6 +115,6 @@ export interface Wal {
   bytes(): number;
   /** Bytes written to segments since the opening: records, rewrites, marks, headers and blanks; the reserve and the manifest not. */
   writtenBytes(): number;
-  /** Writes what is buffered and a closing mark, fsyncs, closes. */
+  /** Writes what is buffered and a closing mark, fsyncs, writes the summaries that save the next start its reading, closes. */
   close(done: (error: DiskError | null) => void): void;
 }

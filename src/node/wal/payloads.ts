@@ -30,7 +30,8 @@ export interface MarkLine {
 }
 
 const LINE_BYTES = 32;
-const REWRITE_HEAD_BYTES = 8;
+/** What a rewrite has before the payload of its entry. */
+export const REWRITE_HEAD_BYTES = 8;
 
 /** Encodes the payload of a META record. */
 export function encodeMeta(meta: ReplicaMeta): Uint8Array {

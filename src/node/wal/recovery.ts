@@ -2,14 +2,18 @@
  * Recovery of a WAL directory, blocking: reads manifest and segments, replays them, and writes what the last
  * segment held to a new one before anything is trusted. Keeps no payloads and at most two segments' bytes in
  * memory.
+ * INVARIANT: a summary stands for its segment only if the whole log is found undamaged with it, and the segment has
+ * no entry above its partition's checkpoint.
  * INVARIANT: nothing is offered before it is fsynced *by this process*: what was read may exist in the page
  * cache only, left by a process whose fsync failed (Rebello et al., USENIX ATC 2020). Earlier segments are
  * safe: a segment is left only after a successful fsync.
  * INVARIANT: damage that is found is durable (META with `damaged`) before the bytes that showed it may go.
  */
 import { dirname } from 'node:path';
+import { bytesEqual } from '../../common/bytes.ts';
 import { type Disk, DiskError } from '../../common/disk/disk.ts';
 import { RingkeepError } from '../../common/errors.ts';
+import type { ReplicaMeta } from './contract.ts';
 import {
   decodeManifest,
   encodeManifest,
@@ -20,6 +24,7 @@ import {
 import { encodeMark, encodeMeta } from './payloads.ts';
 import { NO_PARTITION, segmentSeed, TYPE_DROP, TYPE_MARK, TYPE_META } from './record.ts';
 import { type Placement, Replay } from './replay.ts';
+import { firstNeeded } from './rewrites.ts';
 import {
   decodeSegmentHeader,
   encodeSegmentHeader,
@@ -29,6 +34,7 @@ import {
   segmentName,
   segmentNumber,
 } from './segment.ts';
+import { isSummaryOf, SUMMARY_SUFFIX, Summarizer, summarizedPieces, summaryName } from './summary.ts';
 import { Tail } from './tail.ts';
 import type { PartitionLog } from './wal-index.ts';
 
@@ -50,6 +56,22 @@ export interface Recovered extends Pick<Replay, 'broken' | 'ends' | 'rests'> {
   /** Everything up to here is durable. */
   readonly lastLsn: number;
   readonly problems: readonly string[];
+  /** The summaries that stand for segments which were not read, by their numbers. */
+  readonly unchecked: ReadonlyMap<number, Uint8Array>;
+}
+
+/** What a recovery tells and asks its caller. */
+export interface RecoveryHooks {
+  /** Told the lsn of the last record that was found, before recovery or anybody else adds one. */
+  readonly found?: (lastLsn: number) => void;
+  /** The index up to which a replica needs nothing of its log. Without it every segment is read, whatever summaries there are. */
+  readonly checkpointOf?: (partition: number, meta: ReplicaMeta) => number;
+}
+
+/** A replayed log, with the copy of its last segment. */
+interface Replayed extends Pick<Recovered, 'unchecked'> {
+  readonly replay: Replay;
+  readonly tail: Tail;
 }
 
 /** What the directory says of itself, before any record is read. */
@@ -140,15 +162,24 @@ function provenLsn(manifest: Manifest, last: Loaded | undefined): number {
   return proven;
 }
 
-/** Replays the log; records of the last segment are copied to `tail` on the way. */
-function replayAll(disk: Disk, directory: string, manifest: Manifest, tail: Tail): Replay {
+/** Replays the log, with `summaries` in the place of their segments; the last one is copied to a tail with this `number`. */
+function replayAll(
+  disk: Disk,
+  directory: string,
+  manifest: Manifest,
+  number: number,
+  summaries: ReadonlyMap<number, Uint8Array> = new Map(),
+): Replayed {
   const { salt, segments } = manifest;
+  const tail = new Tail(salt, number);
   const lastListed = segments.at(-1);
   const last = lastListed && loadSegment(disk, directory, salt, lastListed);
   const replay = new Replay(segments[0]?.baseLsn ?? 1, provenLsn(manifest, last));
   for (const [at, listed] of segments.entries()) {
     const isLast = listed === lastListed;
-    const { bytes } = isLast && last ? last : loadSegment(disk, directory, salt, listed);
+    const summary = summaries.get(listed.number);
+    const bytes = summary ?? (isLast && last ? last : loadSegment(disk, directory, salt, listed)).bytes;
+    const piecesOf = summary === undefined ? scanSegment : summarizedPieces;
     const placement: Placement = isLast
       ? { segment: tail.number, place: (piece: Piece & { kind: 'record' }) => tail.copy(piece) }
       : { segment: listed.number, place: (piece: Piece & { kind: 'record' }) => piece.offset };
@@ -158,12 +189,52 @@ function replayAll(disk: Disk, directory: string, manifest: Manifest, tail: Tail
         baseLsn: listed.baseLsn,
         nextBaseLsn: segments[at + 1]?.baseLsn ?? null,
         length: bytes?.length ?? 0,
-        pieces: bytes === null ? null : scanSegment(bytes, segmentSeed(salt, listed.number)),
+        pieces: bytes === null ? null : piecesOf(bytes, segmentSeed(salt, listed.number)),
       },
       placement,
     );
   }
-  return replay;
+  return { replay, tail, unchecked: summaries };
+}
+
+function readSummaries(disk: Disk, directory: string, { salt, segments }: Manifest): Map<number, Uint8Array> {
+  const summaries = new Map<number, Uint8Array>();
+  for (const { number } of segments.slice(0, -1)) {
+    const summary = readIfThere(disk, `${directory}/${summaryName(number)}`);
+    if (summary !== null && isSummaryOf(summary, segmentSeed(salt, number), sizeOf(disk, directory, number)))
+      summaries.set(number, summary);
+  }
+  return summaries;
+}
+
+/** Replays the log from its summaries, and reads the segments above the checkpoint. Null: all segments have to be read. */
+function replaySummaries(
+  disk: Disk,
+  directory: string,
+  manifest: Manifest,
+  number: number,
+  checkpointOf: NonNullable<RecoveryHooks['checkpointOf']>,
+): Replayed | null {
+  const summaries = readSummaries(disk, directory, manifest);
+  if (summaries.size === 0) return null;
+  const replayed = replayAll(disk, directory, manifest, number, summaries);
+  if (!replayed.replay.isWhole) return null;
+  const logs = new Map([...replayed.replay.tracks].map(([partition, { log }]) => [partition, log]));
+  const floors = new Map<number, number>();
+  for (const [partition, { meta }] of logs)
+    floors.set(partition, meta ? checkpointOf(partition, meta) + 1 : 0);
+  const first = firstNeeded(logs, floors, number);
+  for (const [at, listed] of manifest.segments.entries()) {
+    const summary = summaries.get(listed.number);
+    if (summary === undefined || listed.number < first) continue;
+    const { bytes } = loadSegment(disk, directory, manifest.salt, listed);
+    const summarizer = new Summarizer(segmentSeed(manifest.salt, listed.number));
+    if (bytes !== null) summarizer.take(bytes.subarray(SEGMENT_HEADER_BYTES));
+    const again = summarizer.finish(manifest.segments[at + 1]!.baseLsn);
+    if (again === null || !bytesEqual(again, summary)) return null;
+    summaries.delete(listed.number);
+  }
+  return replayed;
 }
 
 /**
@@ -215,9 +286,10 @@ function diskFull(cause: DiskError): RingkeepError {
 
 /** Removes everything that the manifest does not list. */
 function removeLeftovers(disk: Disk, directory: string, listed: readonly ListedSegment[]): void {
-  const keep = new Set(listed.map(({ number }) => segmentName(number)));
+  const keep = new Set(listed.flatMap(({ number }) => [segmentName(number), summaryName(number)]));
   for (const name of disk.listSync(directory)) {
-    const leftover = name.endsWith('.tmp') || (segmentNumber(name) !== null && !keep.has(name));
+    const isOfSegment = segmentNumber(name) !== null || name.endsWith(SUMMARY_SUFFIX);
+    const leftover = name.endsWith('.tmp') || (isOfSegment && !keep.has(name));
     if (leftover) disk.removeSync(`${directory}/${name}`);
   }
   disk.syncDirectorySync(directory);
@@ -225,14 +297,14 @@ function removeLeftovers(disk: Disk, directory: string, listed: readonly ListedS
 
 /**
  * Recovers the WAL in `directory`, creating it when it is absent. Afterwards everything in the result is
- * durable. `found` is told the last lsn before anything is added. Damage is reported per partition and never thrown.
+ * durable. Damage is reported per partition and never thrown.
  * Throws RingkeepError FORMAT_TOO_NEW or DISK_FULL, DiskError when the disk fails.
  */
 export function recover(
   disk: Disk,
   directory: string,
   newSalt: () => Uint8Array,
-  found: (lastLsn: number) => void = () => {},
+  { found, checkpointOf }: RecoveryHooks = {},
 ): Recovered {
   disk.makeDirectorySync(directory);
   const parent = dirname(directory);
@@ -241,13 +313,14 @@ export function recover(
   const manifestPath = `${directory}/${MANIFEST_NAME}`;
   const baseLsn = manifest.segments.at(-1)?.baseLsn ?? 1;
   const number = Math.max(0, ...numbers, ...manifest.segments.map((segment) => segment.number)) + 1;
-  const tail = new Tail(manifest.salt, number);
-  const replay = replayAll(disk, directory, manifest, tail);
+  const mayBeQuick = checkpointOf !== undefined && problem === null;
+  const quick = mayBeQuick ? replaySummaries(disk, directory, manifest, number, checkpointOf) : null;
+  const { replay, tail, unchecked } = quick ?? replayAll(disk, directory, manifest, number);
   if (problem !== null) {
     replay.problems.unshift(problem);
     replay.damageAll(problem);
   }
-  found(replay.lastLsn);
+  found?.(replay.lastLsn);
   concludeTail(replay, replay.finish(), tail);
   const header = encodeSegmentHeader({ number, baseLsn, salt: manifest.salt });
   const contents = tail.contents(header);
@@ -280,6 +353,7 @@ export function recover(
     rests: replay.rests,
     lastLsn: replay.lastLsn,
     problems: replay.problems,
+    unchecked,
   };
 }
 

@@ -67,6 +67,8 @@ export class Replay {
   /** Of broken logs: the entries behind the last break. They are no log to vote with; an only replica is salvaged with them. */
   readonly rests = new Map<number, PartitionLog>();
   lastLsn: number;
+  /** Nothing was missing or damaged so far; a torn tail is neither. */
+  isWhole = true;
   readonly #firstLsn: number;
   readonly #provenLsn: number;
   readonly #gaps: string[] = [];
@@ -163,6 +165,7 @@ export class Replay {
     const reason = `lsn ${this.lastLsn + 1} to ${last} unreadable (${where})`;
     this.problems.push(reason);
     this.#gaps.push(reason);
+    this.isWhole = false;
     this.ends.clear();
     this.lastLsn = last;
   }
@@ -174,6 +177,7 @@ export class Replay {
   #damage(track: Track, reason: string): void {
     if (track.damage === null) this.problems.push(`partition ${track.log.partition} is damaged: ${reason}`);
     track.damage ??= reason;
+    this.isWhole = false;
     this.#forgetRest(track);
     track.gapsCleared = this.#gaps.length;
   }

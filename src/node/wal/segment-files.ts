@@ -13,6 +13,7 @@ import { encodeManifest, MANIFEST_NAME } from './manifest.ts';
 import { segmentSeed } from './record.ts';
 import type { SegmentState } from './recovery.ts';
 import { encodeSegmentHeader, SEGMENT_HEADER_BYTES, segmentName } from './segment.ts';
+import { summaryName } from './summary.ts';
 
 /** Handles kept open for reading: enough for a few followers that catch up at different places. */
 const OPEN_MAX = 32;
@@ -90,6 +91,13 @@ export class SegmentFiles {
   /** Number of the oldest segment. */
   get firstNumber(): number {
     return this.#segments[0]?.number ?? this.#current.number;
+  }
+
+  /** The first segment after `number` that takes no more groups; null: there is none. */
+  finishedAfter(number: number): { readonly number: number; readonly nextBaseLsn: number } | null {
+    const at = this.#segments.findIndex((segment) => segment.number > number);
+    const next = at < 0 ? undefined : this.#segments[at + 1];
+    return next === undefined ? null : { number: this.#segments[at]!.number, nextBaseLsn: next.baseLsn };
   }
 
   /** Bytes in all segments. */
@@ -239,8 +247,8 @@ export class SegmentFiles {
         this.#closeUnused(open);
       }
       // A segment that damage has taken is listed still, but not there.
-      const path = this.#path(segment.number);
-      if (this.#disk.existsSync(path)) this.#disk.removeSync(path);
+      for (const path of [this.#path(segment.number), `${this.#directory}/${summaryName(segment.number)}`])
+        if (this.#disk.existsSync(path)) this.#disk.removeSync(path);
     }
     this.#disk.syncDirectorySync(this.#directory);
   }

@@ -18,7 +18,10 @@ describe('the reserve', () => {
   test.each(['at the start', 'later'])('can be neither compressed nor deduplicated if made %s', (when) => {
     const { disk, clock, reserve } = setUp(2.5 * MIB, 3 * MIB);
     if (when === 'later') reserve.restore((error) => expect(error).toBeNull());
-    else reserve.restoreSync();
+    else {
+      reserve.begin();
+      reserve.restore((error) => expect(error).toBeNull());
+    }
     clock.run(1000);
     const bytes = Buffer.from(disk.readSync(PATH));
     expect(bytes.length).toBe(2.5 * MIB);
@@ -29,17 +32,17 @@ describe('the reserve', () => {
   test('replaces the zeroes of 0.1.0, once', () => {
     const { disk, reserve } = setUp(WAL_DEFAULTS.reserveBytes, 40 * MIB);
     const head = () => [...disk.readSync(PATH).subarray(0, 64)];
-    reserve.restoreSync();
+    reserve.begin();
     const first = head();
     expect(first.some(Boolean)).toBe(true);
-    new SpaceReserve(disk, 'wal', WAL_DEFAULTS.reserveBytes, 0).restoreSync();
+    new SpaceReserve(disk, 'wal', WAL_DEFAULTS.reserveBytes, 0).begin();
     expect(head()).toEqual(first);
   });
 
   test('gives the space of an old one that a full disk does not let it replace', () => {
     const { disk, reserve } = setUp(8192, 4096);
     disk.limitFreeBytes(0);
-    expect(reserve.restoreSync()).toBe(false);
+    expect(reserve.begin()).toBe(false);
     expect([reserve.free(), reserve.free()]).toEqual([true, false]);
     expect(disk.freeBytesSync()).toBe(4096);
   });

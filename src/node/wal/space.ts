@@ -6,11 +6,11 @@
  * INVARIANT: groups of entries alone never eat the space that a removed reserve has freed (`roomFor`).
  */
 import { randomBytes } from 'node:crypto';
-import type { Disk, DiskError } from '../../common/disk/disk.ts';
+import { type Disk, DiskError, type DiskFile } from '../../common/disk/disk.ts';
 import { RESERVE_NAME } from './recovery.ts';
 import { diskError } from './segment-files.ts';
 
-/** Random bytes that are made at a time while the node runs: its event loop waits for them. */
+/** Random bytes that are made at a time while the node runs: its event loop waits for them. The first piece holds some thousand promises. */
 const PIECE_BYTES = 1024 * 1024;
 
 export class SpaceReserve {
@@ -21,6 +21,9 @@ export class SpaceReserve {
   #present: boolean;
   /** There is one of another length: until it is replaced, it gives what space it has. */
   #outdated: boolean;
+  /** What `begin` has made of it, while that is there. */
+  #begunBytes = 0;
+  #filling: DiskFile | null = null;
 
   /** `spareBytes`: what must be free besides before the disk counts as not full. */
   constructor(disk: Disk, directory: string, reserveBytes: number, spareBytes: number) {
@@ -42,6 +45,10 @@ export class SpaceReserve {
     if (!this.present || this.#reserveBytes === 0) return false;
     this.#outdated = false;
     this.#present = false;
+    this.#begunBytes = 0;
+    // The name's removal frees nothing of a file that is open.
+    this.#filling?.truncateSync(0);
+    this.#filling = null;
     this.#disk.removeSync(this.#path);
     return true;
   }
@@ -57,52 +64,69 @@ export class SpaceReserve {
     return this.#disk.freeBytesSync() >= wanted;
   }
 
-  /** Makes the reserve again, in the background. ENOSPC leaves none. */
+  /** Makes the reserve whole, in the background. ENOSPC leaves what `begin` has made, or none. */
   restore(done: (error: DiskError | null) => void): void {
-    if (this.#present) {
-      done(null);
-      return;
-    }
-    let file: ReturnType<Disk['openSync']>;
+    if (this.#present) return done(null);
+    let file: DiskFile;
     try {
-      this.free();
+      if (this.#begunBytes === 0) this.free();
       file = this.#disk.openSync(this.#path, true);
     } catch (error) {
-      done(diskError(error));
-      return;
+      return done(diskError(error));
     }
-    const finish = (error: DiskError | null): void => {
+    this.#filling = file;
+    const finish = (failure: DiskError | null): void => {
+      const isGivenUp = this.#filling !== file;
+      this.#filling = null;
+      this.#present = failure === null && !isGivenUp;
+      let error = isGivenUp ? new DiskError('ENOSPC', 'the reserve was given up') : failure;
+      try {
+        if (failure !== null && !isGivenUp) this.#cutBack(file);
+      } catch (cause) {
+        error = diskError(cause);
+      }
       file.closeSync();
-      if (error === null) this.#present = true;
-      else this.#disk.removeSync(this.#path);
       done(error);
     };
     const writeFrom = (offset: number): void => {
       const end = Math.min(offset + PIECE_BYTES, this.#reserveBytes);
       file.write(offset, [randomBytes(end - offset)], (error) => {
-        if (error !== null) finish(error);
+        if (error !== null || this.#filling !== file) finish(error);
         else if (end < this.#reserveBytes) writeFrom(end);
         else file.sync(finish);
       });
     };
-    writeFrom(0);
+    writeFrom(this.#begunBytes);
+  }
+
+  #cutBack(file: DiskFile): void {
+    if (this.#begunBytes > 0) file.truncateSync(this.#begunBytes);
+    else this.#disk.removeSync(this.#path);
   }
 
   /**
-   * Makes the reserve before the WAL is used; false if there is no space. Throws DiskError for anything else.
+   * Before the WAL is used, makes as much of a missing reserve as promises need; `restore` makes the rest. False if there is no space
+   * for all of it. Throws DiskError for anything else.
    */
-  restoreSync(): boolean {
+  begin(): boolean {
     if (this.#present) return true;
     if (!this.enough()) return false;
+    const bytes = Math.min(PIECE_BYTES, this.#reserveBytes);
     try {
-      this.#disk.replaceSync(this.#path, randomBytes(this.#reserveBytes));
+      this.#disk.replaceSync(this.#path, randomBytes(bytes));
     } catch (error) {
       if (diskError(error).code === 'ENOSPC') return false;
       throw error;
     }
-    this.#outdated = false;
-    this.#present = true;
+    this.#present = bytes === this.#reserveBytes;
+    this.#outdated = !this.#present;
+    this.#begunBytes = bytes;
     return true;
+  }
+
+  /** Ends a `restore` that is under way; the next start replaces what it leaves. */
+  stop(): void {
+    this.#filling = null;
   }
 
   #find(): boolean {

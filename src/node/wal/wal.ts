@@ -1,7 +1,7 @@
 /**
  * Opens a node's WAL: recovery, then the writer on top of what it found. See docs/internals/log.md. The
  * pieces: `record`, `segment`, `manifest`, `payloads` (bytes), `replay`, `tail`, `recovery` (start),
- * `segment-files`, `space`, `reader`, `rewrites`, `writer` (running), `wal-index` (both), `dump` (for people).
+ * `segment-files`, `space`, `reader`, `rewrites`, `summaries`, `writer` (running), `wal-index`, `summary` (both), `dump` (for people).
  */
 import { randomBytes } from 'node:crypto';
 import { type Disk, DiskError } from '../../common/disk/disk.ts';
@@ -14,7 +14,7 @@ import {
 import type { RecoveredReplica, Wal, WalEntry, WalListener } from './contract.ts';
 import { entryFrom } from './reader.ts';
 import { segmentSeed } from './record.ts';
-import { type Recovered, recover } from './recovery.ts';
+import { type Recovered, type RecoveryHooks, recover } from './recovery.ts';
 import { segmentName } from './segment.ts';
 import { WalWriter, type WriterOptions } from './writer.ts';
 
@@ -28,13 +28,14 @@ export const WAL_DEFAULTS: WriterOptions = {
   reserveBytes: WAL_SEGMENT_BYTES + 8 * 1024 * 1024 + 4096,
   markIdleMs: 20,
   fullRetryMs: 500,
+  startMs: 1_000,
   aheadBytes: WAL_AHEAD_BYTES,
   rewriteBytes: WAL_REWRITE_BYTES,
   rewriteRunBytes: WAL_REWRITE_RUN_BYTES,
 };
 
 /** What `openWal` needs. */
-export interface OpenWal {
+export interface OpenWal extends RecoveryHooks {
   readonly disk: Disk;
   /** Of the WAL alone; created when absent. */
   readonly directory: string;
@@ -46,8 +47,6 @@ export interface OpenWal {
    * Makes the 8 random bytes that tell this directory's records from others; only used for a new directory.
    */
   readonly newSalt?: () => Uint8Array;
-  /** Told the lsn of the last record that was found, before recovery or anybody else adds one. */
-  readonly found?: (lastLsn: number) => void;
 }
 
 /** An open WAL and what its recovery found. */
@@ -65,6 +64,8 @@ export interface OpenedWal extends Pick<Recovered, 'broken' | 'ends' | 'rests'> 
   readonly restEntries: OpenedWal['entries'];
   /** What was wrong with the files, in words, for the operator's log; empty after a clean stop. */
   readonly problems: readonly string[];
+  /** Segments that were not read, since summaries stood for them. */
+  readonly summarized: number;
 }
 
 function replicasOf(recovered: Recovered): RecoveredReplica[] {
@@ -129,7 +130,7 @@ function entryReader(open: OpenWal, recovered: Recovered): OpenedWal['entries'] 
  */
 export function openWal(open: OpenWal): OpenedWal {
   const { disk, directory, schedule, listener } = open;
-  const recovered = recover(disk, directory, open.newSalt ?? (() => randomBytes(8)), open.found);
+  const recovered = recover(disk, directory, open.newSalt ?? (() => randomBytes(8)), open);
   const replicas = replicasOf(recovered);
   const options = { ...WAL_DEFAULTS, ...open.options };
   const wal = new WalWriter(disk, directory, recovered, schedule, listener, options);
@@ -137,5 +138,16 @@ export function openWal(open: OpenWal): OpenedWal {
   const { lastLsn, problems, broken, ends, rests } = recovered;
   const restEntries: OpenedWal['entries'] = (partition, from) =>
     entryReader(open, { ...recovered, logs: rests })(partition, from);
-  return { wal, replicas, lastLsn, entries, problems, broken, ends, rests, restEntries };
+  return {
+    wal,
+    replicas,
+    lastLsn,
+    entries,
+    problems,
+    broken,
+    ends,
+    rests,
+    restEntries,
+    summarized: recovered.unchecked.size,
+  };
 }

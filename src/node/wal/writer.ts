@@ -32,6 +32,7 @@ import { firstNeeded, rewriteHeld } from './rewrites.ts';
 import { SEGMENT_HEADER_BYTES } from './segment.ts';
 import { SegmentFiles, type SegmentSizes } from './segment-files.ts';
 import { SpaceReserve } from './space.ts';
+import { Summaries } from './summaries.ts';
 import { PartitionLog, type PendingEntry } from './wal-index.ts';
 
 /** Sizes in bytes, times in ms. */
@@ -39,6 +40,8 @@ export interface WriterOptions extends SegmentSizes {
   readonly reserveBytes: number;
   readonly markIdleMs: number;
   readonly fullRetryMs: number;
+  /** How long a start is left alone by what can wait: filling the reserve, and reading finished segments. */
+  readonly startMs: number;
   /** How much of what holds the head back one call of `truncateHead` rewrites, and its first run alone. */
   readonly rewriteBytes: number;
   readonly rewriteRunBytes: number;
@@ -54,6 +57,8 @@ interface HeadCut {
 type Phase = 'idle' | 'writing' | 'waiting' | 'failed' | 'closed';
 
 const NOTHING = new Uint8Array(0);
+/** From this part of a segment on, closing begins a new one: the next start copies the last segment, and has no summary of it. */
+const CLOSING_PART = 1 / 8;
 
 export class WalWriter implements Wal {
   readonly #schedule: (delayMs: number, run: () => void) => void;
@@ -63,6 +68,7 @@ export class WalWriter implements Wal {
   readonly #files: SegmentFiles;
   readonly #reader: EntryReader;
   readonly #space: SpaceReserve;
+  readonly #summaries: Summaries;
   readonly #pool = new SlabPool();
   #phase: Phase = 'idle';
   #building = new Group(this.#pool);
@@ -80,6 +86,7 @@ export class WalWriter implements Wal {
   #rewriting = false;
   #headCut: HeadCut | null = null;
   #closing: ((error: DiskError | null) => void) | null = null;
+  #hasLastMark = false;
   #failure: DiskError | null = null;
 
   /** Takes over what a recovery has found. */
@@ -102,7 +109,18 @@ export class WalWriter implements Wal {
     this.#reader = new EntryReader(this.#files, recovered.salt);
     const spareBytes = Math.min(options.segmentBytes, Math.max(options.reserveBytes, 64 * 1024));
     this.#space = new SpaceReserve(disk, directory, options.reserveBytes, spareBytes);
-    if (!this.#space.restoreSync()) schedule(0, () => this.#enterFull());
+    const hasRoom = () => !this.#full;
+    const damaged = (problem: string) => listener.damaged(problem);
+    this.#summaries = new Summaries(
+      { disk, directory, files: this.#files, schedule, hasRoom, damaged },
+      recovered,
+    );
+    if (!this.#space.begin()) schedule(0, () => this.#enterFull());
+    schedule(options.startMs, () => {
+      if (!this.#takesMore()) return;
+      if (!this.#full) this.#restoreReserve();
+      this.#summaries.wake();
+    });
   }
 
   // ------------------------------------------------------------ Wal
@@ -270,6 +288,7 @@ export class WalWriter implements Wal {
         else if (error !== null) this.#fail(error);
         // Without room for a new segment the group goes to the old one, if there is room for it at all.
         if (this.#phase === 'writing') this.#write(group);
+        if (error === null && this.#closing === null) this.#summaries.wake();
       });
     }
   }
@@ -336,6 +355,7 @@ export class WalWriter implements Wal {
     if (this.#phase === 'failed') return;
     this.#phase = 'failed';
     this.#failure = error;
+    this.#summaries.stop();
     this.#listener.failed(error);
     if (this.#closing !== null) this.#finishClosing(error);
   }
@@ -409,13 +429,18 @@ export class WalWriter implements Wal {
   }
 
   #leaveFull(): void {
-    if (this.#restoring || !this.#space.enough()) return;
+    if (this.#space.enough()) this.#restoreReserve();
+  }
+
+  #restoreReserve(): void {
+    if (this.#restoring) return;
     this.#restoring = true;
     this.#space.restore((error) => {
       this.#restoring = false;
       if (this.#phase === 'failed' || this.#phase === 'closed') return;
       if (error !== null) {
-        if (error.code !== 'ENOSPC') this.#fail(error);
+        if (error.code === 'ENOSPC') this.#enterFull();
+        else this.#fail(error);
         return;
       }
       if (!this.#full) return;
@@ -498,15 +523,24 @@ export class WalWriter implements Wal {
   }
 
   #continueClosing(): void {
+    const isLong = this.#files.current.bytes >= this.#options.segmentBytes * CLOSING_PART;
     if (!this.#building.empty) this.#start();
-    else if (this.#markedLsn < this.#durableLsn) this.#writeMark();
-    else this.#finishClosing(null);
+    else if (!this.#hasLastMark && (isLong || this.#markedLsn < this.#durableLsn)) {
+      this.#hasLastMark = true;
+      this.#building.roll = isLong;
+      this.#writeMark();
+    } else {
+      this.#phase = 'closed';
+      this.#summaries.close(() => this.#finishClosing(null));
+    }
   }
 
   #finishClosing(error: DiskError | null): void {
     const done = this.#closing;
     assert(done !== null, 'somebody closes');
     this.#phase = 'closed';
+    this.#summaries.stop();
+    this.#space.stop();
     this.#files.close(error === null);
     done(error);
   }

@@ -63,6 +63,10 @@ export class Invariants {
     facts.injured = true;
   }
 
+  isTainted(node: string): boolean {
+    return this.facts.node(node).wal.tainted;
+  }
+
   /** Whether what a replica held has been taken from it. */
   isDead(replica: string): boolean {
     return this.facts.replicas.get(replica)?.dead === true;

@@ -48,6 +48,7 @@ const FAULTS = {
   factor: { weight: 1, inject: members.factor },
   rebalance: { weight: 1, inject: members.rebalance },
   rot: { weight: 6, inject: storage.rot },
+  cleanStop: { weight: 8, inject: storage.cleanStop },
 } as const satisfies Record<string, { readonly weight: number; readonly inject: Fault }>;
 
 /** Name of a kind of fault. */
@@ -62,12 +63,12 @@ export const FAULT_WEIGHTS = Object.fromEntries(
   FAULT_KINDS.map((kind) => [kind, FAULTS[kind].weight]),
 ) as FaultWeights;
 
-/** The first so many seeds have no `rot`: tests rely on the paths that some of them take. */
+/** The first so many seeds have no `rot` and no `cleanStop`: tests rely on the paths that some of them take. */
 const PLAIN_SEEDS = 500;
 
 /** The weights of a seed for which no others are asked. */
 export function weightsOf(seed: number): FaultWeights {
-  return seed > PLAIN_SEEDS ? FAULT_WEIGHTS : { ...FAULT_WEIGHTS, rot: 0 };
+  return seed > PLAIN_SEEDS ? FAULT_WEIGHTS : { ...FAULT_WEIGHTS, rot: 0, cleanStop: 0 };
 }
 
 /** A fault to come: its place in the plan, when (ms after the start), what, and the seed of its own numbers. */
@@ -108,9 +109,13 @@ export class Nemesis implements InjectionHost {
 
   constructor(cluster: Cluster, weights: FaultWeights) {
     this.cluster = cluster;
-    this.patient = [weights.crash, weights.wipe, weights.oldCopy, weights.failedSync].every(
-      (weight) => weight === 0,
-    );
+    this.patient = [
+      weights.crash,
+      weights.wipe,
+      weights.oldCopy,
+      weights.failedSync,
+      weights.cleanStop,
+    ].every((weight) => weight === 0);
   }
 
   /** Injects what is planned, from now on. */

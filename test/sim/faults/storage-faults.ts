@@ -179,3 +179,50 @@ export function failedSync(injection: Injection): boolean {
   injection.later(10, poll);
   return false;
 }
+
+/**
+ * Stops a node in good order, and starts it from the summaries that this has left: as they are, torn, or with those of an earlier time in
+ * their place. Now and then power fails before they have reached the disk, or the node is killed while it stops.
+ */
+export function cleanStop(injection: Injection): boolean {
+  const { world } = injection.cluster;
+  const node = injection.victim();
+  if (node.core === null || node.paused || node.draining) return false;
+  const earlier = node.directory.summaries();
+  const { boot, incarnation } = node;
+  const isSame = () => node.running && node.boot === boot && node.incarnation === incarnation;
+  const closed = (): void => {
+    if (!isSame()) return;
+    injection.restart(node, injection.chance(0.2) ? 'power' : 'process', 300);
+    const now = node.directory.summaries();
+    if (now.size === 0) return;
+    const fate = injection.pick(['true', 'torn', 'old'] as const);
+    injection.trace(`${node.id} has stopped; its summaries are ${fate}`);
+    if (fate === 'torn') tear(injection, node, now);
+    if (fate === 'old') {
+      // Under their own names, and under those of later segments.
+      const others = [...now.keys()].filter((path) => !earlier.has(path) && earlier.size > 0);
+      const misplaced = others.map((path) => [path, injection.pick([...earlier.values()])] as const);
+      node.directory.replaceSummaries(new Map([...earlier, ...misplaced]));
+    }
+    world.count(`summaries ${fate}`);
+    injection.bites();
+  };
+  injection.later(injection.between(0, 400), () => {
+    if (!isSame() || injection.healed) return;
+    node.close(closed);
+    injection.later(injection.pick([5, 400, 400, 400]), () => {
+      if (isSame()) injection.restart(node, 'process', 300);
+    });
+  });
+  return false;
+}
+
+function tear(injection: Injection, node: SimNode, summaries: Map<string, Uint8Array>): void {
+  for (const [path, bytes] of summaries) {
+    const at = Math.floor(injection.between(0, bytes.length));
+    if (injection.chance(0.3)) summaries.set(path, bytes.subarray(0, at));
+    else if (injection.chance(0.5)) bytes.fill(0, at, at + injection.pick([1, 8, 512]));
+  }
+  node.directory.replaceSummaries(summaries);
+}

@@ -7,6 +7,7 @@ import type { Topology } from '../../../src/common/topology.ts';
 import { type Format, openFormat } from '../../../src/node/meta/format.ts';
 import { dumpWal } from '../../../src/node/wal/dump.ts';
 import { segmentName } from '../../../src/node/wal/segment.ts';
+import { SUMMARY_SUFFIX } from '../../../src/node/wal/summary.ts';
 import { SimDisk } from '../../support/doubles/sim-disk.ts';
 import type { Invariants } from '../checks/invariants.ts';
 import type { ShadowWal } from '../checks/shadow.ts';
@@ -127,6 +128,19 @@ export class SimDirectory {
     invariants.tainted(this.node);
     this.disk.flipBit(path, offset, world.random.integer(8));
     return true;
+  }
+
+  /** Copies of the summaries of the WAL, by path. */
+  summaries(): Map<string, Uint8Array> {
+    const names = this.disk.listSync(WAL_DIRECTORY).filter((name) => name.endsWith(SUMMARY_SUFFIX));
+    const paths = names.map((name) => `${WAL_DIRECTORY}/${name}`);
+    return new Map(paths.map((path) => [path, this.disk.readSync(path)]));
+  }
+
+  /** Puts others in their place, while no process runs. */
+  replaceSummaries(summaries: ReadonlyMap<string, Uint8Array>): void {
+    for (const path of this.summaries().keys()) this.disk.removeSync(path);
+    for (const [path, bytes] of summaries) this.disk.plant(path, bytes);
   }
 
   /** The first segment, and how many of its bytes something durable proves to have been durable. */

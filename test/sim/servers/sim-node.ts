@@ -12,8 +12,9 @@ import type { Topology } from '../../../src/common/topology.ts';
 import type { Effects } from '../../../src/node/core/host/effects.ts';
 import type { NodeCoreOptions } from '../../../src/node/core/host/options.ts';
 import { NodeCore } from '../../../src/node/core/node-core.ts';
+import { storedCheckpoint } from '../../../src/node/core/state/recovery.ts';
 import type { Wal } from '../../../src/node/wal/contract.ts';
-import { type OpenedWal, openWal } from '../../../src/node/wal/wal.ts';
+import { type OpenedWal, type OpenWal, openWal } from '../../../src/node/wal/wal.ts';
 import type { NodeAttachment } from '../../../src/router/controller/state/nodes.ts';
 import type { PeerMessage, Reply, Request } from '../../../src/wire/protocol/messages.ts';
 import type { ClientChecks } from '../checks/client-checks.ts';
@@ -29,6 +30,8 @@ import { type DirectorySurroundings, SimDirectory, WAL_DIRECTORY } from './sim-d
 
 /** Ticks are up to so much late now and then, so that copies give way. */
 const LATE_MS_MAX = 100;
+/** How long a graceful stop waits for its checkpoint. */
+const CHECKPOINT_MS = 200;
 /** Wall clock of the simulated machines at virtual time 0, ms. */
 const WALL_START_MS = 1_700_000_000_000;
 
@@ -191,6 +194,21 @@ export class SimNode {
     this.event((core) => core.drain());
   }
 
+  /** Closes its files as a graceful stop does, and is silent from then on. `closed` is not called if the process ends before. */
+  close(closed: () => void): void {
+    this.event((core) => core.checkpointBeforeStop());
+    const until = this.around.world.now + CHECKPOINT_MS;
+    const poll = (): void => {
+      const { core, wal } = this;
+      if (core === null || wal === null) return;
+      if (core.isCheckpointing && this.around.world.now < until) return this.later(TICK_MS, poll);
+      this.core = null;
+      this.wal = null;
+      wal.close(() => this.store.sync(() => this.around.world.schedule(0, closed)));
+    };
+    this.later(0, poll);
+  }
+
   /** Opens a client's connection and returns its number, or null when nothing listens. */
   accept(clientId: Uint8Array, reply: (reply: Reply) => void): number | null {
     return this.running ? this.sessions.open(clientId, reply) : null;
@@ -304,11 +322,15 @@ export class SimNode {
       if (!endsProcess(error)) throw error;
       return this.startLater(error);
     }
-    const { wal, replicas: found, lastLsn, entries, problems } = opened;
+    const { wal, replicas: found, lastLsn, entries, problems, summarized } = opened;
+    if (summarized > 0) world.count('start from summaries');
     for (const { damage, meta } of found) if (damage !== null || meta.damaged) world.count('damage found');
     for (const problem of problems) world.trace(`${this.id}: WAL: ${problem}`);
     this.wal = wal;
+    const wasTainted = this.around.invariants.isTainted(this.id);
     const replicas = this.storage.open(this.boot, found);
+    // The damage may be in what was not read.
+    if (wasTainted && summarized > 0) this.around.invariants.tainted(this.id);
     this.core = new NodeCore({
       ...options,
       nodeId: this.id,
@@ -325,14 +347,19 @@ export class SimNode {
   }
 
   private openWal(): OpenedWal {
-    const { world, invariants, segmentBytes } = this.around;
-    const { life } = this;
+    const world: World = this.around.world;
+    const { invariants, segmentBytes } = this.around;
+    const { life, store } = this;
+    const checkpointOf: OpenWal['checkpointOf'] = (partition, { generation, damaged }) =>
+      damaged ? 0 : storedCheckpoint(store, partition, generation);
+    const isSound = store.blocks.bad.length + store.blocks.lost.length === 0;
     return openWal({
+      ...(isSound && { checkpointOf }),
       disk: this.disk,
       directory: WAL_DIRECTORY,
       found: (lastLsn) => this.directory.format?.noteLogEnd(lastLsn),
       schedule: (delayMs, run) => this.later(delayMs, run),
-      options: { segmentBytes, reserveBytes: 4 * segmentBytes, aheadBytes: segmentBytes / 8 },
+      options: { segmentBytes, reserveBytes: 4 * segmentBytes, aheadBytes: segmentBytes / 8, startMs: 100 },
       newSalt: () => Uint8Array.from({ length: 8 }, () => world.random.integer(256)),
       listener: {
         durable: (lsn) => {
@@ -346,6 +373,14 @@ export class SimNode {
           this.event((core) => core.diskFullChanged(full));
         },
         failed: (error) => this.walFailed(life, error),
+        damaged: (problem) => {
+          world.check(
+            invariants.isTainted(this.id),
+            () => `${this.id}: ${problem}, but nothing has damaged it`,
+          );
+          world.count('damage found behind a summary');
+          world.schedule(0, () => life === this.life && this.restart());
+        },
       },
     });
   }

@@ -117,6 +117,13 @@ export class SimDisk implements Disk {
     this.#changes = [];
   }
 
+  /** Makes a file with these bytes, whatever room there is. */
+  plant(path: string, bytes: Uint8Array): void {
+    const file = this.#create(path);
+    file.write(0, bytes);
+    file.endSync(file.beginSync());
+  }
+
   /** Cuts a file, durably, as damage does. */
   cut(path: string, length: number): void {
     const file = this.#file(path);

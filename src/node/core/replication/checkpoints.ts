@@ -16,6 +16,9 @@ interface CheckpointHost extends Pick<Host, 'options' | 'store'> {
 /** Remembered requests whose tables are encoded in one tick, about: 10 to 20 ms of work. */
 const REQUESTS_PER_TICK = 20_000;
 
+/** Of the growth between two checkpoints, what is worth one at a stop. */
+const STOP_PART = 1 / 16;
+
 interface Handed {
   readonly machine: Machine;
   readonly index: number;
@@ -52,18 +55,26 @@ export class Checkpoints {
     if (this.#bytesAtLast !== null) this.#bytesAtLast = 0;
   }
 
+  /** The node is about to stop: a checkpoint saves its next start from reading what the WAL has grown by, if that is much. */
+  beforeStop(): void {
+    const grown = this.#bytes - (this.#bytesAtLast ?? 0);
+    if (!this.isUnderWay && grown >= this.#host.options.checkpointBytes * STOP_PART) this.#begin();
+  }
+
+  #begin(): Map<number, Handed> {
+    this.#toHand = [...this.#replicas.keys()];
+    this.#handed = new Map();
+    return this.#handed;
+  }
+
   get isUnderWay(): boolean {
     return this.#running || this.#handed !== null;
   }
 
   tick(): void {
     if (this.#running || this.#bytesAtLast === null) return;
-    if (this.#handed === null) {
-      if (this.#bytes - this.#bytesAtLast < this.#host.options.checkpointBytes) return;
-      this.#handed = new Map();
-      this.#toHand = [...this.#replicas.keys()];
-    }
-    const handed = this.#handed;
+    if (this.#handed === null && this.#bytes - this.#bytesAtLast < this.#host.options.checkpointBytes) return;
+    const handed = this.#handed ?? this.#begin();
     if (this.#toHand.length > 0) return this.#handOver(handed);
     for (const [partition, { machine, index }] of handed) {
       if (this.#isCurrent(partition, machine) && machine.checkpointIndex < index) return;

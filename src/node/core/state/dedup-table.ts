@@ -176,6 +176,11 @@ export class DedupTable {
     return Buffer.from(packr.pack([1, index, rows]));
   }
 
+  /** The index that an encoded table is of. */
+  static indexOf(bytes: Uint8Array): number {
+    return (packr.unpack(bytes) as [number, number])[1];
+  }
+
   /** Decodes what `encode` made. */
   static decode(bytes: Uint8Array, limits: DedupLimits): { dedup: DedupTable; index: number } {
     const [format, index, rows] = packr.unpack(bytes) as [

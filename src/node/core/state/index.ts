@@ -66,7 +66,7 @@ export {
 } from './lost-keys.ts';
 export { Machine, type MachineHooks, type MachineState, Outcomes } from './machine.ts';
 export { effectsOf, type KeyEffect, outcomeRow } from './outcomes.ts';
-export { blankState, readState, replayDedup, restoreProblem } from './recovery.ts';
+export { blankState, readState, replayDedup, restoreProblem, storedCheckpoint } from './recovery.ts';
 export type { ItemResult, WriteResult } from './result.ts';
 export { type CounterSet, isSubSet, type SaltSet, SaltSets, type SubSet } from './salt-sets.ts';
 export { type StoreEffect, type StoreRead, StoreReads } from './store-queue.ts';

@@ -3,6 +3,8 @@
  */
 
 import { NO_BYTES } from '../../../common/bytes.ts';
+import { DiskError } from '../../../common/disk/disk.ts';
+import type { Store } from '../../store/index.ts';
 import type { RecoveredReplica } from '../../wal/index.ts';
 import { isBlind } from './apply.ts';
 import { type DedupLimits, DedupTable } from './dedup-table.ts';
@@ -14,6 +16,7 @@ import {
   DamagedRowError,
   decodeApplied,
   openRow,
+  storeKey,
   TABLE_DEDUP,
   TABLE_EPOCHS,
   TABLE_META,
@@ -47,6 +50,21 @@ export function readState(get: (table: number) => Uint8Array | undefined, limits
     throw new DamagedRowError('the starts of epochs do not fit the applied mark');
   const outcomes = new Outcomes(mark.index, rowOf(TABLE_OUTCOMES));
   return { mark, salts, epochs, outcomes, dedup, checkpointIndex: index };
+}
+
+/** Returns the index above which a start reads a replica's log: that of its stored deduplication table; 0 where that cannot be read. */
+export function storedCheckpoint(
+  store: Pick<Store, 'getSync'>,
+  partition: number,
+  generation: number,
+): number {
+  try {
+    const row = store.getSync(storeKey(partition, generation, TABLE_DEDUP, NO_BYTES));
+    return row === undefined ? 0 : DedupTable.indexOf(openRow(NO_BYTES, row));
+  } catch (error) {
+    if (error instanceof DamagedRowError || (error instanceof DiskError && error.code === 'EIO')) return 0;
+    throw error;
+  }
 }
 
 /** Repeats the deduplication effects of entries that the store has applied since the table was written. */

@@ -1,0 +1,141 @@
+/**
+ * Reads every finished segment once while the node runs, in the background: writes its summary, or, where the start has gone by a
+ * summary, holds that against the segment. Summaries are written without fsync, and only while there is room.
+ * INVARIANT: a summary that the start has used and its segment does not bear out is removed before that is told, so the next start reads
+ * the segment.
+ */
+import { bytesEqual } from '../../common/bytes.ts';
+import type { Disk, DiskError } from '../../common/disk/disk.ts';
+import { segmentSeed } from './record.ts';
+import type { Recovered } from './recovery.ts';
+import { segmentName } from './segment.ts';
+import { diskError, type SegmentFiles } from './segment-files.ts';
+import { Summarizer, summaryName } from './summary.ts';
+
+/** Read at a time, and the pause after it, ms: a millisecond of the event loop, and some 100 MiB a second. */
+const WINDOW_BYTES = 256 * 1024;
+const PAUSE_MS = 2;
+
+/** What the summaries need of their WAL. */
+export interface SummariesHost {
+  readonly disk: Disk;
+  readonly directory: string;
+  readonly files: SegmentFiles;
+  schedule(delayMs: number, run: () => void): void;
+  hasRoom(): boolean;
+  /** A segment is not what its summary says. */
+  damaged(problem: string): void;
+}
+
+/** See the head of this file. */
+export class Summaries {
+  readonly #host: SummariesHost;
+  readonly #salt: Uint8Array;
+  /** What the start has gone by without reading the segment, by its number. */
+  readonly #unchecked: Map<number, Uint8Array>;
+  /** Segments up to this one have had their turn. */
+  #reached = 0;
+  #isBusy = false;
+  /** Set when the WAL closes: nothing is waited for any more. */
+  #closed: (() => void) | null = null;
+  #isStopped = false;
+  /** What goes on after the pause. */
+  #paused: (() => void) | null = null;
+
+  constructor(host: SummariesHost, { salt, unchecked }: Pick<Recovered, 'salt' | 'unchecked'>) {
+    this.#host = host;
+    this.#salt = salt;
+    this.#unchecked = new Map(unchecked);
+  }
+
+  /** Goes on with the segments that have not had their turn. */
+  wake(): void {
+    if (this.#isBusy || this.#isStopped) return;
+    const segment = this.#host.files.finishedAfter(this.#reached);
+    if (segment === null) return this.#closed?.();
+    const { number, nextBaseLsn } = segment;
+    this.#reached = number;
+    this.#isBusy = true;
+    const summarizer = new Summarizer(segmentSeed(this.#salt, number));
+    this.#read(number, summarizer, 0, (error) => {
+      // A lack of descriptors says nothing about the segment, and neither does its end with the log's head.
+      const tells = (error === null || error.code === 'EIO') && this.#host.files.firstNumber <= number;
+      if (tells) this.#settle(number, summarizer.finish(nextBaseLsn));
+      else this.#next();
+    });
+  }
+
+  /** Writes the summaries that are missing, without pauses. */
+  close(done: () => void): void {
+    this.#closed = done;
+    if (this.#isBusy) this.#resume();
+    else this.wake();
+  }
+
+  /** Touches nothing any more. */
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  #next(): void {
+    this.#unchecked.delete(this.#reached);
+    this.#isBusy = false;
+    this.wake();
+  }
+
+  #read(
+    number: number,
+    summarizer: Summarizer,
+    bytesMin: number,
+    done: (error: DiskError | null) => void,
+  ): void {
+    if (this.#isStopped) return;
+    // The next start goes by the summary again, and checks it then.
+    if (this.#closed !== null && this.#unchecked.has(number)) return this.#next();
+    const length = Math.max(WINDOW_BYTES, bytesMin);
+    this.#host.files.read(number, summarizer.offset, length, (error, bytes) => {
+      if (this.#isStopped) return;
+      if (error !== null || bytes === undefined) return done(error);
+      const needed = summarizer.take(bytes);
+      if (needed === 0 || bytes.length < length) return done(null);
+      this.#paused = () => this.#read(number, summarizer, needed, done);
+      if (this.#closed !== null) this.#resume();
+      else this.#host.schedule(PAUSE_MS, () => this.#resume());
+    });
+  }
+
+  #resume(): void {
+    const readOn = this.#paused;
+    this.#paused = null;
+    readOn?.();
+  }
+
+  /** `summary`: what the segment's bytes come to; null: they are damaged. */
+  #settle(number: number, summary: Uint8Array | null): void {
+    const { disk, directory } = this.#host;
+    const path = `${directory}/${summaryName(number)}`;
+    const used = this.#unchecked.get(number);
+    const isAs = (other: Uint8Array) => summary !== null && bytesEqual(summary, other);
+    try {
+      if (used !== undefined && isAs(used)) return this.#next();
+      if (disk.existsSync(path)) {
+        if (used === undefined && isAs(disk.readSync(path))) return this.#next();
+        disk.removeSync(path);
+      }
+      if (used === undefined && summary !== null && this.#host.hasRoom()) return this.#write(path, summary);
+    } catch (error) {
+      diskError(error);
+    }
+    if (used !== undefined) this.#host.damaged(`${segmentName(number)} is not what its summary says`);
+    this.#next();
+  }
+
+  /** What a failed write leaves fails its checksum. */
+  #write(path: string, summary: Uint8Array): void {
+    const file = this.#host.disk.openSync(path, true);
+    file.write(0, [summary], () => {
+      file.closeSync();
+      this.#next();
+    });
+  }
+}
