@@ -82,7 +82,8 @@ export interface MoveSettings {
 
 /** What holds where nobody has set anything. */
 export const MOVE_SETTINGS: MoveSettings = {
-  bytesPerSecond: 16 * 1024 * 1024,
+  // More than a node copies: what holds moves back is that they give way to clients.
+  bytesPerSecond: 256 * 1024 * 1024,
   perNode: 2,
   lostAfterSeconds: 300,
   automatic: true,

@@ -31,7 +31,7 @@ import {
   waitingLines,
 } from './shown-moves.ts';
 
-const POLL_MS = 500;
+const POLL_MS = 200;
 /** A router that is away for longer than this ends the command; the moves go on. */
 const GONE_MS = 60_000;
 /** When no move has gone on for so long, it is said what they wait for. */
@@ -195,7 +195,11 @@ export function addRebalanceCommand(program: Command, done: SetStatus): void {
     .option('--abort', 'stop the moves: those under way are undone, or finished if it is too late', false)
     .option('--show', 'show the settings and the progress of moves', false)
     .option('--no-wait', 'begin, and do not wait for the end')
-    .option('--rate <bytes>', 'what a node sends, and what it takes, per second for moves: 16MiB', bytes)
+    .option(
+      '--rate <bytes>',
+      'what a node sends, and what it takes, per second for moves, at most: 16MiB',
+      bytes,
+    )
     .option('--per-node <n>', 'moves that a node takes part in at a time', count(1, MOVES_PER_NODE_MAX))
     .option(
       '--lost-after <s>',

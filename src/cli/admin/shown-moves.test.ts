@@ -23,7 +23,13 @@ function move(what: Partial<Move>): Move {
 
 function reply(what: Partial<MovesReply>): MovesReply {
   return {
-    ...{ state: 'running', reason: 'n4 has come', moves: [], stuck: [], settings: MOVE_SETTINGS },
+    ...{
+      state: 'running',
+      reason: 'n4 has come',
+      moves: [],
+      stuck: [],
+      settings: { ...MOVE_SETTINGS, bytesPerSecond: 16 * MIB },
+    },
     ...{ replicationFactor: 3, choices: [], bytesPerSecond: 0, plan: 'p1', overfull: [], ...what },
   };
 }
@@ -96,6 +102,11 @@ describe('what is shown of moves', () => {
     expect(showMoves(reply({ state: 'preview', moves })).secondsLeft).toBe(11);
     const over = [move({ state: 'active', copied: 400 * MIB }), move({ partition: 1 })];
     expect(showMoves(reply({ moves: over })).secondsLeft).toBe(11);
+  });
+
+  it('does not reckon with a rate that no node reaches', () => {
+    const preview = reply({ state: 'preview', moves: [move({})], settings: MOVE_SETTINGS });
+    expect(showMoves(preview).secondsLeft).toBe(6);
   });
 
   it('does not call replicas empty that are in memory only', () => {

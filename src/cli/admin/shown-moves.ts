@@ -9,8 +9,9 @@ import { plural } from '../shared/index.ts';
 
 /** Besides its bytes a move takes about so long: rounds between controller and replicas, s. */
 const MOVE_SECONDS = 1;
-/** Of their rate, what copies have at least when they give way to clients. */
-const LEAST_SHARE = 1 / 32;
+/** Bytes per second that copies have at least when they give way to clients, and about at most, whatever their rate is. */
+const LEAST_PACE = 512 * 1024;
+const USUAL_PACE = 32 * 1024 * 1024;
 
 /** What is shown of moves. */
 export interface ShownMoves {
@@ -46,7 +47,7 @@ export interface ShownMoves {
 export function estimateSeconds(moves: readonly Move[], { bytesPerSecond, perNode }: MoveSettings): number {
   const seconds = new Map<string, number>();
   for (const { to, bytes, copied, sender } of moves) {
-    const own = Math.max(0, bytes - copied) / bytesPerSecond + MOVE_SECONDS / perNode;
+    const own = Math.max(0, bytes - copied) / Math.min(bytesPerSecond, USUAL_PACE) + MOVE_SECONDS / perNode;
     for (const node of [sender, to]) if (node !== '') seconds.set(node, (seconds.get(node) ?? 0) + own);
   }
   return Math.max(0, ...seconds.values());
@@ -54,12 +55,12 @@ export function estimateSeconds(moves: readonly Move[], { bytesPerSecond, perNod
 
 /**
  * Returns how long open moves go on, about: at their rate, or at the pace of the last seconds where copies give way to clients, which do not
- * go below a part of the rate. A pace that is slower than that is one of moves that copy nothing at the moment.
+ * go below LEAST_PACE. A pace that is slower than that is one of moves that copy nothing at the moment.
  */
 function estimateLeft(open: readonly Move[], settings: MoveSettings, bytesPerSecond: number): number {
   const left = open.reduce((sum, { bytes, copied }) => sum + Math.max(0, bytes - copied), 0);
   const atPace = bytesPerSecond === 0 ? 0 : left / bytesPerSecond;
-  const slowest = { ...settings, bytesPerSecond: settings.bytesPerSecond * LEAST_SHARE };
+  const slowest = { ...settings, bytesPerSecond: Math.min(settings.bytesPerSecond, LEAST_PACE) };
   return Math.max(estimateSeconds(open, settings), Math.min(atPace, estimateSeconds(open, slowest)));
 }
 

@@ -272,6 +272,7 @@ export function handleOf(
     id: request.id,
     bytes: requestBytes(request, valueBytesMax),
     deadline,
+    cameAt: request.watch ? null : now,
     calls: callsOf(request),
   };
 }

@@ -20,6 +20,8 @@ export interface RequestHandle {
   readonly bytes: number;
   /** On the core's monotonic clock, ms. */
   readonly deadline: number;
+  /** When it came, on the same clock; null for a watch, whose waiting is no delay. */
+  readonly cameAt: number | null;
   /** Of the client that it stands for: several, if it is a run. */
   readonly calls: number;
 }

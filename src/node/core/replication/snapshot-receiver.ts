@@ -25,6 +25,7 @@ import {
   TABLE_DEDUP,
   TABLE_EPOCHS,
   TABLE_META,
+  TABLE_VALUES,
 } from '../state/index.ts';
 import { isMove } from '../transfers/index.ts';
 import type { Replica } from './replica.ts';
@@ -161,6 +162,7 @@ export class SnapshotReceiver {
   /** Picks the applied mark, the deduplication table and the starts of epochs out of the rows that pass. */
   #look(relative: Uint8Array, value: Uint8Array): void {
     const table = relative[0];
+    if (table === TABLE_VALUES) return;
     const row = relative.subarray(1);
     if (table === TABLE_META) {
       const bytes = openRow(row, value);

@@ -1,58 +1,80 @@
 import { expect, it } from 'vitest';
-import { AdaptiveRate, LATE_MS } from './adaptive-rate.ts';
+import { AdaptiveRate, ALONE_MS } from './adaptive-rate.ts';
 
 const MIB = 1024 * 1024;
-const RATE = 16 * MIB;
+const RATE = 64 * MIB;
 const LEAST = 512 * 1024;
 
-/** Ticks of 20 ms, `seconds` long, that are all so late; copies use all that they may. Returns what they had. */
-function run(
-  adaptive: AdaptiveRate,
-  from: { now: number; moved: number },
-  seconds: number,
-  lateMs: number,
-  part = 1,
-) {
-  let { now, moved } = from;
-  for (const end = now + seconds * 1_000; now < end; now += 20) {
-    adaptive.tick(now, lateMs, RATE, moved);
-    moved += (part * adaptive.limit * 20) / 1_000;
-  }
-  return { now, moved };
+/** How things are: what clients' requests take at a pace of copies (null: there are none), how late timers run, what copies use of their limit. */
+interface Weather {
+  readonly tookMs?: (bytesPerSecond: number) => number;
+  readonly lateMs?: number;
+  readonly part?: number;
 }
 
-it('begins slowly, and has the whole rate after some seconds in which nothing is late', () => {
+/** A node with ticks of 20 ms. */
+function node(rate = RATE) {
   const adaptive = new AdaptiveRate(LEAST);
-  let at = run(adaptive, { now: 1_000, moved: 0 }, 0.2, 0);
-  expect(adaptive.limit).toBeLessThanOrEqual(RATE / 8);
-  at = run(adaptive, at, 5, LATE_MS);
-  expect(adaptive.limit).toBe(RATE);
+  let [now, moved] = [0, 0];
+  return (seconds: number, { tookMs, lateMs = 0, part = 1 }: Weather): number => {
+    for (const end = now + seconds * 1_000; now < end; now += 20) {
+      adaptive.tick(now, lateMs, rate, moved);
+      moved += (part * adaptive.limit * 20) / 1_000;
+      if (tookMs) adaptive.answered(tookMs(part * adaptive.limit));
+    }
+    return adaptive.limit;
+  };
+}
+
+it('has the whole rate without clients, however late its own copying makes timers', () => {
+  const run = node();
+  expect(run(ALONE_MS / 1_000 + 0.3, { part: 0 })).toBe(RATE);
+  expect(run(10, { lateMs: 200 })).toBe(RATE);
+});
+
+it('begins slowly among clients, and has the whole rate after some seconds in which they take as long as ever', () => {
+  const run = node();
+  const slowAnyway = { tookMs: () => 30, lateMs: 10 };
+  expect(run(3, { ...slowAnyway, part: 0 })).toBe(4 * LEAST);
+  expect(run(5, slowAnyway)).toBe(RATE);
   // Nothing to copy: the next one begins slowly.
-  run(adaptive, at, 1, 0, 0);
-  expect(adaptive.limit).toBe(RATE / 8);
+  expect(run(1, { ...slowAnyway, part: 0 })).toBe(4 * LEAST);
 });
 
-it('gives way at once by a part of what was used, and in the end to the least, where it stays', () => {
-  const adaptive = new AdaptiveRate(LEAST);
-  let at = run(adaptive, { now: 1_000, moved: 0 }, 5, 0);
-  // A third of what it may is all that others take.
-  at = run(adaptive, at, 1, 0, 0.3);
-  expect(adaptive.limit).toBe(RATE);
-  at = run(adaptive, at, 0.26, LATE_MS + 1, 0.3);
-  expect(adaptive.limit).toBeLessThan(0.3 * RATE);
-  expect(adaptive.limit).toBeGreaterThan(0.1 * RATE);
-  at = run(adaptive, at, 10, 1_000);
-  expect(adaptive.limit).toBe(LEAST);
-  at = run(adaptive, at, 1, 0);
-  expect(adaptive.limit).toBeGreaterThan(1.9 * LEAST);
-});
-
-it('has no least above the rate, and one of a part of a large rate', () => {
-  const [small, large] = [new AdaptiveRate(LEAST), new AdaptiveRate(LEAST)];
-  for (let now = 0; now < 10_000; now += 20) {
-    small.tick(now, 100, LEAST / 2, now);
-    large.tick(now, 100, 1_024 * MIB, now);
+it('settles at the pace from which on clients wait, and takes the rate again when they have gone', () => {
+  const run = node();
+  const tookMs = (pace: number) => (pace > 8 * MIB ? 20 : 2);
+  run(2, { tookMs, part: 0 });
+  run(5, { tookMs });
+  for (let second = 0; second < 5; second++) {
+    const limit = run(1, { tookMs });
+    expect(limit).toBeGreaterThan(5 * MIB);
+    expect(limit).toBeLessThanOrEqual(10 * MIB);
   }
-  expect(small.limit).toBe(LEAST / 2);
-  expect(large.limit).toBe(32 * MIB);
+  expect(run(1.6, {})).toBe(RATE);
+});
+
+it('counts late timers as time of clients, whose requests lie unread so long', () => {
+  const run = node();
+  run(2, { tookMs: () => 1, part: 0 });
+  expect(run(5, { tookMs: () => 1 })).toBe(RATE);
+  // A third of what it may is all that others take.
+  const limit = run(0.53, { tookMs: () => 1, lateMs: 20, part: 0.3 });
+  expect(limit).toBeLessThan(0.3 * RATE);
+});
+
+it('gives way to clients who come during a move, down to the least, where it learns their usual time', () => {
+  const run = node();
+  run(3, {});
+  const limits = Array.from({ length: 60 }, () => run(0.26, { tookMs: () => 15 }));
+  expect(Math.min(...limits)).toBeLessThanOrEqual(1.5 * LEAST);
+  expect(Math.min(...limits)).toBeGreaterThanOrEqual(LEAST);
+  expect(limits.at(-1)).toBe(RATE);
+});
+
+it('never stands still, and has no least above the rate', () => {
+  let tookMs = 1;
+  const worseAndWorse = { tookMs: () => (tookMs *= 1.1) };
+  expect(node()(10, worseAndWorse)).toBe(LEAST);
+  expect(node(LEAST / 2)(10, worseAndWorse)).toBe(LEAST / 2);
 });

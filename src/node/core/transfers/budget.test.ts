@@ -4,10 +4,17 @@ import { isMove, TransferBudget } from './budget.ts';
 const [X, Y, Z] = [{}, {}, {}];
 
 /** Sends all that is let through for so long, in chunks as they should be; returns the bytes. */
-function sendAll(budget: TransferBudget, from: number, ms: number, rate: number, lateMs = 0): number {
+function sendAll(
+  budget: TransferBudget,
+  from: number,
+  ms: number,
+  rate: number,
+  tookMs?: (now: number) => number,
+): number {
   const before = budget.sentBytes;
   for (let now = from; now < from + ms; now += 20) {
-    budget.refill(now, rate, lateMs);
+    if (tookMs) budget.answered(tookMs(now));
+    budget.refill(now, rate);
     const chunk = budget.chunkBytes(true);
     while (budget.send(chunk, true, X)) budget.sentBytes += chunk;
   }
@@ -16,24 +23,24 @@ function sendAll(budget: TransferBudget, from: number, ms: number, rate: number,
 
 it('lets a quarter of a second’s worth through, and then as much as time brings', () => {
   const budget = new TransferBudget(1_000_000, 100);
-  // It begins slowly.
-  expect(sendAll(budget, 1_000, 1_000, 16_000)).toBeLessThan(8_000);
-  sendAll(budget, 2_000, 5_000, 16_000);
-  // And again after a pause.
+  sendAll(budget, 1_000, 6_000, 16_000);
+  // A pause is not made up for.
   budget.refill(17_000, 16_000);
-  expect(sendAll(budget, 17_000, 5_000, 16_000)).toBeGreaterThanOrEqual(60_000);
+  expect(sendAll(budget, 17_000, 1, 16_000)).toBe(4_000);
+  sendAll(budget, 17_020, 4_980, 16_000);
   const sent = sendAll(budget, 22_000, 10_000, 16_000);
   expect(sent).toBeGreaterThanOrEqual(159_000);
   expect(sent).toBeLessThanOrEqual(164_100);
 });
 
-it('gives way where timers run late, with smaller chunks, down to two whole chunks a second', () => {
+it('gives way where clients wait, with smaller chunks, down to two whole chunks a second', () => {
   const budget = new TransferBudget(1_000_000, 1_600);
   sendAll(budget, 1_000, 10_000, 1_000_000);
   expect([budget.moveLimit, budget.chunkBytes(true)]).toEqual([1_000_000, 1_600]);
-  sendAll(budget, 11_000, 10_000, 50_000, 20);
+  const everLonger = (now: number) => 2 ** (now / 200);
+  sendAll(budget, 11_000, 10_000, 50_000, everLonger);
   expect([budget.moveLimit, budget.chunkBytes(true)]).toEqual([3_200, 100]);
-  const sent = sendAll(budget, 21_000, 10_000, 50_000, 20);
+  const sent = sendAll(budget, 21_000, 10_000, 50_000, everLonger);
   expect(sent).toBeGreaterThan(31_000);
   expect(sent).toBeLessThan(34_000);
   // What was lost has to be replaced all the same.
@@ -56,8 +63,7 @@ it('holds to a rate of moves above its own, for what is urgent as well', () => {
   for (const moves of [true, false]) {
     let sent = 0;
     while (budget.send(100, moves, X)) sent += 100;
-    // Moves begin with an eighth.
-    expect(sent).toBe(moves ? 100 : 1_200);
+    expect(sent).toBe(1_200);
   }
 });
 

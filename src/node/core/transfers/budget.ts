@@ -1,16 +1,12 @@
 /**
  * How many bytes a node sends and takes to fill replicas: buckets that fill with time, and a queue before each. A transfer that makes up for
- * a replica that was lost is urgent, and has the node's own rate, or that of moves where this is larger; one that only moves a replica has the
+ * a replica that was lost is urgent, and has the node's own rate, or what moves may use where this is more; one that only moves a replica has the
  * cluster's, in each direction, less what gives way to clients (`AdaptiveRate`).
  * INVARIANT: a bucket never holds more than a quarter of a second's worth, or one chunk where that is more.
  * INVARIANT: transfers that wait are served in the order in which they began to: each gets its chunk before any gets its next one.
  */
 
-import {
-  MOVE_SETTINGS,
-  type PartitionRecord,
-  type Replica as ReplicaName,
-} from '../../../common/topology.ts';
+import type { PartitionRecord, Replica as ReplicaName } from '../../../common/topology.ts';
 import { AdaptiveRate } from './adaptive-rate.ts';
 
 /** Who has not asked again for so long, ms, does not wait any more; everybody asks at every tick. */
@@ -26,7 +22,7 @@ const BURST_S = 0.25;
 const CHUNK_S = 1 / 32;
 /** But no smaller than this part of a whole one. */
 const CHUNK_LEAST = 1 / 16;
-/** So many whole chunks per second may be moved however late the node is. */
+/** So many whole chunks per second may be moved however long clients wait. */
 const LEAST_CHUNKS = 2;
 
 /** Whoever takes part in a transfer: the identity of its object is its place in the queue. */
@@ -100,10 +96,14 @@ export class TransferBudget {
     this.#urgentRate = urgentRate;
     this.#chunk = chunk;
     this.#adaptive = new AdaptiveRate(LEAST_CHUNKS * chunk);
-    const rate = MOVE_SETTINGS.bytesPerSecond;
-    this.#urgent = new Bucket(Math.max(urgentRate, rate), chunk);
-    this.#outward = new Bucket(rate, chunk);
-    this.#inward = new Bucket(rate, chunk);
+    this.#urgent = new Bucket(urgentRate, chunk);
+    this.#outward = new Bucket(LEAST_CHUNKS * chunk, chunk);
+    this.#inward = new Bucket(LEAST_CHUNKS * chunk, chunk);
+  }
+
+  /** A client's request was answered after so many ms. */
+  answered(tookMs: number): void {
+    this.#adaptive.answered(tookMs);
   }
 
   /** Time has passed, at a timer that ran so much late; `moveRate` is that of the cluster for moves. */
@@ -111,7 +111,7 @@ export class TransferBudget {
     const sent = this.sentBytes + this.sentLogBytes;
     const received = this.receivedBytes + this.receivedLogBytes;
     this.#adaptive.tick(now, lateMs, moveRate, Math.max(sent, received));
-    this.#urgent.refill(now, Math.max(this.#urgentRate, moveRate));
+    this.#urgent.refill(now, Math.max(this.#urgentRate, this.moveLimit));
     this.#outward.refill(now, this.moveLimit);
     this.#inward.refill(now, this.moveLimit);
   }
