@@ -12,7 +12,7 @@
 
 import { uncompressSync } from 'snappy';
 import { compareAt } from '../bytes.ts';
-import { crc32c } from '../crc32c.ts';
+import { crc32c, crc32cBetween } from '../crc32c.ts';
 
 export const TRAILER_BYTES = 5;
 export const FOOTER_BYTES = 48;
@@ -92,12 +92,12 @@ export function masked(crc: number): number {
   return (((crc >>> 15) | (crc << 17)) + 0xa282ead8) >>> 0;
 }
 
-/** Returns the checksum of a stored block; null: the block does not match it. */
-export function checksumOf(stored: Buffer): number | null {
-  const end = stored.length - 4;
-  if (end < 1) return null;
-  const checksum = stored.readUInt32LE(end);
-  return masked(crc32c(stored.subarray(0, end))) === checksum ? checksum : null;
+/** Returns the checksum of a stored block, which lies in `[from, to)`; null: the block does not match it. */
+export function checksumOf(bytes: Buffer, from = 0, to = bytes.length): number | null {
+  const end = to - 4;
+  if (end - from < 1 || to > bytes.length) return null;
+  const checksum = bytes.readUInt32LE(end);
+  return masked(crc32cBetween(bytes, from, end)) === checksum ? checksum : null;
 }
 
 /** Returns the contents of a stored block that matches its checksum, in memory of their own unless they are `fleeting`. */
@@ -223,9 +223,31 @@ export class BlockReader {
   /** A copy of the present row key, with so many bytes of its tag. */
   key(tagBytes = 0): Buffer {
     const key = Buffer.allocUnsafe(this.#keyBytes - TAG_BYTES + tagBytes);
-    const source = sharedKey;
-    for (let i = 0; i < key.length; i++) key[i] = source[i]!;
+    this.copyKey(key, 0, key.length);
     return key;
+  }
+
+  /** Of the present row key. */
+  get keyBytes(): number {
+    return this.#keyBytes - TAG_BYTES;
+  }
+
+  copyKey(target: Buffer, at: number, length = this.keyBytes): void {
+    const source = sharedKey;
+    for (let i = 0; i < length; i++) target[at + i] = source[i]!;
+  }
+
+  get isDeletion(): boolean {
+    return sharedKey[this.#keyBytes - TAG_BYTES] === 0;
+  }
+
+  /** Where in the block the present value begins, and ends. */
+  get valueAt(): number {
+    return this.#valueAt;
+  }
+
+  get valueEnd(): number {
+    return this.#numbers.at;
   }
 
   sequence(): number {
@@ -235,8 +257,7 @@ export class BlockReader {
 
   /** A view on the block; null: the entry is a deletion. */
   value(): Buffer | null {
-    const { bytes, at } = this.#numbers;
-    return sharedKey[this.#keyBytes - TAG_BYTES] === 0 ? null : bytes.subarray(this.#valueAt, at);
+    return this.isDeletion ? null : this.#numbers.bytes.subarray(this.#valueAt, this.valueEnd);
   }
 
   #moveTo(restart: number): void {

@@ -71,14 +71,15 @@ async function checkRows(file: OpenFile, blocks: readonly Handle[], end: number)
   spareWindow = null;
   let from = 0;
   let to = 0;
-  for (const [at, { offset, bytes }] of blocks.entries()) {
+  for (let at = 0; at < blocks.length; at++) {
+    const { offset, bytes } = blocks[at]!;
     if (offset + bytes > to) {
       from = offset;
       to = offset + Math.max(bytes, Math.min(WINDOW_BYTES, end - offset));
       if (window.length < to - from) window = Buffer.allocUnsafeSlow(to - from);
       await file.read(window.subarray(0, to - from), from);
     }
-    const checksum = checksumOf(window.subarray(offset - from, offset - from + bytes));
+    const checksum = checksumOf(window, offset - from, offset - from + bytes);
     if (checksum === null)
       throw new StoreDamage(file.name, `the block of rows at ${offset} fails its checksum`);
     checksums[at] = checksum;

@@ -9,6 +9,7 @@
  * INVARIANT: after a failed write every later one fails too, until the store is opened again.
  * INVARIANT: a read that needs damaged bytes fails with EIO; it never shows another row, an earlier one, or none.
  */
+import { compareAt } from '../../common/bytes.ts';
 import type { Callback } from '../../common/disk/disk.ts';
 import { assert } from '../../common/errors.ts';
 
@@ -18,6 +19,7 @@ export interface StoreWrite {
   readonly value: Uint8Array | null;
 }
 
+/** Its bytes may be the store's own, and must not be changed. */
 export interface StoreRow {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
@@ -38,7 +40,7 @@ export function overlap(one: RowRange, other: RowRange): boolean {
 export function assertOutside(batch: readonly StoreWrite[], { from, to }: RowRange): void {
   for (const { key } of batch)
     assert(
-      Buffer.compare(key, from) < 0 || Buffer.compare(key, to) >= 0,
+      compareAt(key, 0, key.length, from) < 0 || compareAt(key, 0, key.length, to) >= 0,
       'nothing writes into a range being cleared',
     );
 }
@@ -50,12 +52,16 @@ export interface PageRange extends RowRange {
   readonly rowsMax?: number;
   /** From the last row to the first, instead of in key order. */
   readonly reverse?: boolean;
+  /** Only the number of the rows is wanted, and the last of them. */
+  readonly lastOnly?: boolean;
 }
 
 /** What a page has found; `more` if some remain behind its last row. */
 export interface Page {
   readonly rows: StoreRow[];
   readonly more: boolean;
+  /** Where `lastOnly` has left rows out, how many there are. A store need not leave any out. */
+  readonly count?: number;
 }
 
 /** An immutable view of the store as it was after all earlier calls of `write`. */

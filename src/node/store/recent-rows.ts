@@ -9,7 +9,7 @@
 import { compareAt, hashOfKey } from '../../common/bytes.ts';
 import { firstNotBefore } from '../../common/tables/index.ts';
 import type { StoreWrite } from './contract.ts';
-import type { RowVersion, Run, RunRange } from './runs.ts';
+import { DELETED, type Run, type RunRange, Versions } from './runs.ts';
 import type { Found } from './table.ts';
 
 const SLAB_BYTES = 2 * 1024 * 1024;
@@ -65,29 +65,26 @@ class Slab {
     return row < 0 ? undefined : this.#value(row);
   }
 
-  *run({ from, to, reverse, sequence: newest }: RunRange): Generator<RowVersion[]> {
+  *run({ from, to, reverse, sequence: newest }: RunRange): Generator<Versions> {
     if (this.#firstSequence > newest) return;
     const order = this.#ordered();
     const bound = (key: Uint8Array) =>
       firstNotBefore(order.length, (at) => this.#compare(order[at]!, key) < 0);
     for (let rest = order.subarray(bound(from), bound(to)); rest.length > 0; ) {
-      const versions = this.#versions(
-        reverse ? rest.subarray(-RUN_ROWS) : rest.subarray(0, RUN_ROWS),
-        newest,
-      );
+      yield this.#versions(reverse ? rest.subarray(-RUN_ROWS) : rest.subarray(0, RUN_ROWS), newest);
       rest = reverse ? rest.subarray(0, -RUN_ROWS) : rest.subarray(RUN_ROWS);
-      yield reverse ? versions.reverse() : versions;
     }
   }
 
-  #versions(rows: Uint16Array, newest: number): RowVersion[] {
-    const versions: RowVersion[] = [];
-    let key: Buffer | null = null;
+  #versions(rows: Uint16Array, newest: number): Versions {
+    const versions = new Versions(this.#bytes, this.#bytes);
+    const starts = this.#starts;
     for (const row of rows) {
       const sequence = this.#firstSequence + row;
-      if (sequence > newest || (key !== null && this.#compare(row, key) === 0)) continue;
-      key = Buffer.from(this.#bytes.subarray(this.#starts[2 * row], this.#starts[2 * row + 1]));
-      versions.push({ key, sequence, value: this.#value(row) });
+      if (sequence > newest) continue;
+      const keyEnd = starts[2 * row + 1]!;
+      const valueAt = this.#isDeletion[row] === 1 ? DELETED : keyEnd;
+      versions.add(starts[2 * row]!, keyEnd, valueAt, starts[2 * row + 2]!, sequence);
     }
     return versions;
   }

@@ -1,16 +1,30 @@
 /**
  * Makes a page of the rows that tables and recent writes have of a range: of each key the newest version, unless that is a deletion.
- * Lets the event loop turn while it passes many deletions.
+ * Lets the event loop turn while it passes many deletions. Versions are places in bytes: only a row that is kept becomes an object.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { compareAt } from '../../common/bytes.ts';
 import type { Page, PageRange, RowRange, StoreRow } from './contract.ts';
 
-/** A row as one write has left it; `value` null: deleted. Writes are numbered as LevelDB does, one `sequence` each. */
-export interface RowVersion {
-  readonly key: Uint8Array;
-  readonly sequence: number;
-  readonly value: Uint8Array | null;
+/** Numbers of one version in `Versions.places`. */
+const WIDTH = 5;
+/** Stands for the place of the value of a deletion. */
+export const DELETED = -1;
+
+/** Rows as single writes have left them, in the order of their keys. Writes are numbered as LevelDB does, one sequence each. */
+export class Versions {
+  keys: Buffer;
+  readonly values: Buffer;
+  /** Of each: where its key begins and ends, the same of its value, and its sequence. */
+  readonly places: number[] = [];
+
+  constructor(keys: Buffer, values: Buffer) {
+    this.keys = keys;
+    this.values = values;
+  }
+
+  add(keyFrom: number, keyTo: number, valueFrom: number, valueTo: number, sequence: number): void {
+    this.places.push(keyFrom, keyTo, valueFrom, valueTo, sequence);
+  }
 }
 
 /** What is read: versions up to `sequence`. */
@@ -19,16 +33,29 @@ export interface RunRange extends RowRange {
   readonly sequence: number;
 }
 
-/** Versions in the order of their keys, some at a time, or none. A key may come more than once. */
-export type Run = AsyncIterator<RowVersion[]> | Iterator<RowVersion[]>;
+/** Versions, some at a time, or none; with `reverse`, those with the last keys come first. A key may come more than once. */
+export type Run = AsyncIterator<Versions> | Iterator<Versions>;
 
 /** Work without a turn of the event loop, ms. */
 const TURN_MS = 2;
+/** Bytes up to this length are shared with the rows in them. Whoever keeps a row must not keep much that lies around it. */
+const SHARED_BYTES_MAX = 16 * 1024;
 
+/** A run at its next version. */
 interface Head {
   readonly run: Run;
-  versions: RowVersion[];
+  readonly versions: Versions;
   at: number;
+}
+
+function order({ keys: a, places: ofA }: Versions, atA: number, { versions, at: atB }: Head): number {
+  const { keys: b, places: ofB } = versions;
+  const endA = ofA[atA + 1]! | 0;
+  const endB = ofB[atB + 1]! | 0;
+  let i = ofA[atA]! | 0;
+  let k = ofB[atB]! | 0;
+  for (; i < endA && k < endB; i++, k++) if (a[i] !== b[k]) return a[i]! - b[k]!;
+  return endA - i - (endB - k);
 }
 
 class Merge {
@@ -41,17 +68,25 @@ class Merge {
     this.#direction = reverse ? -1 : 1;
   }
 
-  /** Whether the next version is one of this key. */
-  isAt(key: Uint8Array): boolean {
-    const head = this.heads.at(-1);
-    return head !== undefined && orderOf(key, head) === 0;
+  /** Whether the next version is one of the same key as this one. */
+  isAt(versions: Versions, at: number): boolean {
+    const { heads } = this;
+    return heads.length > 0 && order(versions, at, heads[heads.length - 1]!) === 0;
   }
 
-  place(head: Head): void {
+  /** Moves a head that was taken to its next version; false: it has to be filled. */
+  advance(head: Head): boolean {
+    head.at += WIDTH * this.#direction;
+    if (head.at < 0 || head.at >= head.versions.places.length) return false;
+    this.#place(head);
+    return true;
+  }
+
+  #place(head: Head): void {
     const { heads } = this;
-    const { key } = head.versions[head.at]!;
     let at = heads.length;
-    for (; at > 0 && orderOf(key, heads[at - 1]!) * this.#direction > 0; at--) heads[at] = heads[at - 1]!;
+    for (; at > 0 && order(head.versions, head.at, heads[at - 1]!) * this.#direction > 0; at--)
+      heads[at] = heads[at - 1]!;
     heads[at] = head;
   }
 
@@ -63,35 +98,52 @@ class Merge {
       }
       const { done, value: versions } = await run.next();
       if (done === true) return;
-      if (versions.length > 0) return this.place({ run, versions, at: 0 });
+      const { length } = versions.places;
+      if (length > 0) return this.#place({ run, versions, at: this.#direction > 0 ? 0 : length - WIDTH });
     }
   }
 }
 
-function orderOf(key: Uint8Array, { versions, at }: Head): number {
-  return compareAt(key, 0, key.length, versions[at]!.key);
+function part(bytes: Buffer, from: number, to: number): Buffer {
+  const view = bytes.subarray(from, to);
+  return bytes.length <= SHARED_BYTES_MAX ? view : Buffer.from(view);
+}
+
+function rowAt({ keys, values, places }: Versions, at: number): StoreRow {
+  return {
+    key: part(keys, places[at]!, places[at + 1]!),
+    value: part(values, places[at + 2]!, places[at + 3]!),
+  };
 }
 
 /** Merges runs into a page. */
-export async function pageOf(runs: readonly Run[], { bytesMax, rowsMax, reverse }: PageRange): Promise<Page> {
-  const merge = new Merge(reverse === true);
+export async function pageOf(runs: readonly Run[], range: PageRange): Promise<Page> {
+  const { bytesMax, rowsMax, reverse = false, lastOnly = false } = range;
+  const merge = new Merge(reverse);
   for (const run of runs) await merge.fill(run);
   const rows: StoreRow[] = [];
-  let bytes = 0;
-  let newest: RowVersion | null = null;
+  let [count, bytes, more] = [0, 0, false];
+  let [newest, newestAt]: [Versions | null, number] = [null, 0];
+  let [last, lastAt]: [Versions | null, number] = [null, 0];
   for (let head = merge.heads.pop(); head !== undefined; head = merge.heads.pop()) {
-    const version = head.versions[head.at++]!;
-    if (newest === null || version.sequence > newest.sequence) newest = version;
-    if (head.at < head.versions.length) merge.place(head);
-    else await merge.fill(head.run);
-    if (merge.isAt(version.key)) continue;
-    const { key, value } = newest;
+    const { versions, at } = head;
+    if (newest === null || versions.places[at + 4]! > newest.places[newestAt + 4]!) {
+      newest = versions;
+      newestAt = at;
+    }
+    if (!merge.advance(head)) await merge.fill(head.run);
+    if (merge.isAt(versions, at)) continue;
+    const found: Versions = newest;
+    const { places } = found;
     newest = null;
-    if (value === null) continue;
-    if (rows.length > 0 && (bytes >= bytesMax || rows.length === rowsMax)) return { rows, more: true };
-    // A copy: whoever keeps a row must not keep all that lies around it.
-    rows.push({ key, value: Buffer.from(value) });
-    bytes += key.length + value.length;
+    if (places[newestAt + 2] === DELETED) continue;
+    more = count > 0 && (bytes >= bytesMax || count === rowsMax);
+    if (more) break;
+    count++;
+    bytes += places[newestAt + 1]! - places[newestAt]! + places[newestAt + 3]! - places[newestAt + 2]!;
+    last = found;
+    lastAt = newestAt;
+    if (!lastOnly) rows.push(rowAt(found, newestAt));
   }
-  return { rows, more: false };
+  return lastOnly ? { rows: last === null ? [] : [rowAt(last, lastAt)], more, count } : { rows, more };
 }

@@ -5,7 +5,7 @@
 
 import { compareTagged, firstNotBefore, TAG_BYTES, type TableList } from '../../common/tables/index.ts';
 import type { RowRange } from './contract.ts';
-import type { RowVersion, Run, RunRange } from './runs.ts';
+import type { Run, RunRange, Versions } from './runs.ts';
 import type { Found, Table } from './table.ts';
 
 /** Versions of one row may lie in two neighbours: the one with the newer ones comes first. */
@@ -23,7 +23,7 @@ function overlapping(layer: readonly Table[], { from, to }: RowRange): Table[] {
   return layer.slice(firstReaching(layer, from), end);
 }
 
-async function* runOf(tables: Table[], range: RunRange): AsyncGenerator<RowVersion[]> {
+async function* runOf(tables: Table[], range: RunRange): AsyncGenerator<Versions> {
   for (const table of range.reverse ? tables.reverse() : tables) yield* table.run(range);
 }
 

@@ -13,7 +13,10 @@ import {
   type TableParts,
 } from '../../common/tables/index.ts';
 import type { BlockCache, BlockLoader, Cached } from './block-cache.ts';
-import type { RowVersion, RunRange } from './runs.ts';
+import { DELETED, type RunRange, Versions } from './runs.ts';
+
+/** Room for the keys of a block, at first. */
+const KEYS_BYTES = 1024;
 
 /** What all tables of a store share. */
 export interface TableMemory {
@@ -85,13 +88,14 @@ export class Table {
   }
 
   /** The rows of a range, block by block. They push nothing out of the cache. */
-  async *run(range: RunRange): AsyncGenerator<RowVersion[]> {
+  async *run(range: RunRange): AsyncGenerator<Versions> {
     const index = await this.#index();
     const first = index.restartOf(range.from);
     const last = Math.min(index.restartOf(range.to), index.restarts - 1);
     for (let step = 0; step <= last - first; step++) {
       const block = this.#blockAt(index, range.reverse ? last - step : first + step);
-      yield versionsIn(await this.#block(block, null, false), range);
+      const isInner = step > 0 && step < last - first;
+      yield whenThere(this.#block(block, null, false), (contents) => versionsIn(contents, range, isInner));
     }
   }
 
@@ -126,15 +130,20 @@ export class Table {
   }
 }
 
-function versionsIn(contents: Buffer, range: RunRange): RowVersion[] {
+/** `isInner`: all its rows are within the range. */
+function versionsIn(contents: Buffer, range: RunRange, isInner: boolean): Versions {
   const entries = new BlockReader(contents);
-  const versions: RowVersion[] = [];
-  let key: Buffer | null = null;
-  for (let more = entries.seek(range.from); more && entries.compare(range.to) < 0; more = entries.next()) {
+  const versions = new Versions(Buffer.allocUnsafe(KEYS_BYTES), contents);
+  let keyAt = 0;
+  for (let more = isInner ? entries.next() : entries.seek(range.from); more; more = entries.next()) {
+    if (!isInner && entries.compare(range.to) >= 0) break;
     const sequence = entries.sequence();
-    if (sequence > range.sequence || (key !== null && entries.compare(key) === 0)) continue;
-    key = entries.key();
-    versions.push({ key, sequence, value: entries.value() });
+    if (sequence > range.sequence) continue;
+    const keyEnd = keyAt + entries.keyBytes;
+    if (keyEnd > versions.keys.length) versions.keys = Buffer.concat([versions.keys], 2 * keyEnd);
+    entries.copyKey(versions.keys, keyAt);
+    versions.add(keyAt, keyEnd, entries.isDeletion ? DELETED : entries.valueAt, entries.valueEnd, sequence);
+    keyAt = keyEnd;
   }
-  return range.reverse ? versions.reverse() : versions;
+  return versions;
 }
