@@ -1,6 +1,6 @@
 /** What is written before the damage, and every kind of operation held against it afterwards. A wrong answer throws. */
 import { deepStrictEqual as same } from 'node:assert';
-import { exportLines } from '../../src/cli/import-export/export.ts';
+import { exportPieces } from '../../src/cli/import-export/export-pages.ts';
 import type { RingkeepClient } from '../../src/client/index.ts';
 import type { LostRange } from '../../src/common/damage.ts';
 import { partitionOf } from '../../src/common/hash.ts';
@@ -63,8 +63,8 @@ async function checkRanges(db: RingkeepClient, model: Model): Promise<void> {
   for await (const { key, value } of db.scan()) scanned.set(key, value);
   same(scanned, model, 'scan');
   same(await db.count(), model.size, 'count');
-  for await (const lines of exportLines(db, { keyspace: '', withKeys: true }))
-    for (const { key, value } of lines
+  for await (const { bytes } of exportPieces(db, { keyspace: '', withKeys: true }))
+    for (const { key, value } of String(bytes)
       .trim()
       .split('\n')
       .map((line) => JSON.parse(line)))

@@ -9,6 +9,7 @@
  */
 import { CODEC_TAGS, decodeValue, encodeValue } from '../../client/calls/index.ts';
 import type { ScanRow } from '../../client/index.ts';
+import { asBuffer } from '../../common/bytes.ts';
 import { crc32c } from '../../common/crc32c.ts';
 import { type Fields, isCount } from '../../common/json-shape.ts';
 import { CODEC_COUNTER, keyJson, textOf, toJson } from '../../common/text.ts';
@@ -24,22 +25,30 @@ export interface Row extends Pick<ScanRow, 'key' | 'value' | 'codec' | 'expiresA
   readonly rows?: number;
 }
 
+function hasLineEnd(text: string): boolean {
+  return text.includes('\n') || text.includes('\r');
+}
+
 /** Returns a row's value as one line of JSON. What was stored as JSON is not re-formatted. */
 export function valueLine(row: Row): string {
   if (row.codec === CODEC_TAGS.json) {
     const text = textOf(row.value);
     // JSON has line ends between its tokens only, so a space does as well.
-    if (text !== null) return text.replaceAll(/[\r\n]+/g, ' ');
+    if (text !== null) return hasLineEnd(text) ? text.replaceAll(/[\r\n]+/g, ' ') : text;
   }
   return toJson(decodeValue(row.codec, row.value));
 }
 
 /** Returns V, and whether the stored bytes follow from it. */
 export function shown(row: Row): { readonly source: string; readonly isExact: boolean } {
+  const text = row.codec === CODEC_TAGS.json ? textOf(row.value) : null;
+  // Most rows.
+  if (text !== null && !hasLineEnd(text) && text.trim() === text && isJson(text))
+    return { source: text, isExact: true };
   try {
     const source = valueLine(row);
     if (row.codec !== CODEC_TAGS.json) return { source, isExact: row.codec !== CODEC_TAGS.msgpack };
-    if (isJson(source)) return { source, isExact: Buffer.from(source.trim()).equals(row.value) };
+    if (isJson(source)) return { source, isExact: false };
   } catch {
     // Clients in other languages can store anything under any tag.
   }
@@ -55,14 +64,10 @@ function crcOf({ key, value, codec, expiresAt }: Row, source: string): number {
 /** Returns a row as one line, without its end. */
 export function rowLine(row: Row & { readonly version: number }): string {
   const { source, isExact } = shown(row);
-  const mark = JSON.stringify({
-    format: FORMAT,
-    codec: row.codec,
-    expiresAt: row.expiresAt || undefined,
-    bytes: isExact ? undefined : Buffer.from(row.value).toString('base64'),
-    crc: crcOf(row, isExact ? '' : source),
-    rows: row.rows,
-  });
+  const expiry = row.expiresAt ? `,"expiresAt":${row.expiresAt}` : '';
+  const bytes = isExact ? '' : `,"bytes":"${asBuffer(row.value).toString('base64')}"`;
+  const rows = row.rows === undefined ? '' : `,"rows":${row.rows}`;
+  const mark = `{"format":${FORMAT},"codec":${row.codec}${expiry}${bytes},"crc":${crcOf(row, isExact ? '' : source)}${rows}}`;
   return `{"key":${keyJson(row.key)},"value":${source},"version":${row.version},"${MARK}":${mark}}`;
 }
 

@@ -1,49 +1,38 @@
 /**
  * The command `export`: every value of a keyspace as JSON Lines, partition after partition. Each page is a
  * linearizable read; all of them together are no snapshot.
- * INVARIANT: a file has its name only once it is complete.
  */
 import { existsSync } from 'node:fs';
-import { rename, rm, stat, writeFile } from 'node:fs/promises';
+import { stat, writeFile } from 'node:fs/promises';
 import type { Command } from 'commander';
-import type { RingkeepClient, ScanRow } from '../../client/index.ts';
+import { countPartition } from '../../client/features/index.ts';
+import type { RingkeepClient } from '../../client/index.ts';
 import {
+  clusterStatus,
+  EXIT,
   type KeyspaceFlags,
   note,
   requireWritable,
+  type SetStatus,
+  showProgress,
+  showsProgress,
   withClient,
   withKeyspace,
   write,
 } from '../shared/index.ts';
-import { type Row, rowLine, valueLine } from './export-row.ts';
+import { ExportFile, type ExportIdentity } from './export-file.ts';
+import { BEGINNING, exportPieces, type Piece, type Place } from './export-pages.ts';
 
 interface ExportFlags extends KeyspaceFlags {
   readonly withKeys: boolean;
+  readonly resume: boolean;
 }
 
 /** One partition's page may have to wait for a failover. */
 const TIMEOUT_MS = 60_000;
 
-/** Yields the lines of an export, a page at a time. */
-export async function* exportLines(
-  client: RingkeepClient,
-  flags: Pick<ExportFlags, 'keyspace' | 'withKeys'>,
-): AsyncGenerator<string> {
-  const partitions = await client.partitions();
-  const lineOf = (row: ScanRow & Row): string => `${flags.withKeys ? rowLine(row) : valueLine(row)}\n`;
-  let rows = 0;
-  // Which row is the last one is known only later.
-  let held: ScanRow[] = [];
-  for (let partition = 0; partition < partitions; partition++) {
-    for await (const page of client.pages({ partition, keyspace: flags.keyspace })) {
-      rows += page.rows.length;
-      const ready = [...held, ...page.rows];
-      held = flags.withKeys ? ready.splice(-1) : [];
-      if (ready.length > 0) yield ready.map(lineOf).join('');
-    }
-  }
-  for (const last of held) yield lineOf({ ...last, rows });
-}
+/** Writes the pieces from a place on; resolves with whether it has come to their end. */
+type Sink = (pieces: (start: Place, signal?: AbortSignal) => AsyncGenerator<Piece>) => Promise<boolean>;
 
 async function isSpecial(path: string): Promise<boolean> {
   try {
@@ -53,48 +42,95 @@ async function isSpecial(path: string): Promise<boolean> {
   }
 }
 
-async function writeFileWhole(path: string, pieces: AsyncIterable<string>): Promise<void> {
-  // A device or pipe has no name to be moved to.
-  const direct = await isSpecial(path);
-  const target = direct ? path : `${path}.part`;
-  try {
-    await writeFile(target, pieces, { flush: !direct });
-    if (!direct) await rename(target, path);
-  } catch (error) {
-    if (!direct) await rm(target, { force: true });
-    throw error;
-  }
+/** Shows how far `place` is, and guesses the whole from the first partition: keys are spread by their hashes. */
+function showExport(client: RingkeepClient, keyspace: string, place: () => Place): () => void {
+  let total: number | null = null;
+  const { context } = keyspace === '' ? client : client.keyspace(keyspace);
+  const guess = async (): Promise<void> => {
+    total = (await client.partitions()) * (await countPartition(context, 0));
+  };
+  // A cluster that cannot count gets a line without a bar.
+  guess().catch(() => undefined);
+  return showProgress(() => ({ count: place().rows, of: 'records', total }));
 }
 
-async function runExport(file: string, flags: ExportFlags): Promise<void> {
+/** Ctrl-C leaves a file that `--resume` goes on with. */
+function fileSink(path: string, flags: ExportFlags): Sink {
+  return async (pieces) => {
+    const { keyspace, withKeys } = flags;
+    const cluster = (await clusterStatus(flags)).topology?.clusterId ?? '';
+    const identity: ExportIdentity = { cluster, keyspace, withKeys };
+    const file = new ExportFile(path);
+    await (flags.resume ? file.resume(identity) : file.begin());
+    const stop = new AbortController();
+    process.once('SIGINT', () => stop.abort());
+    try {
+      for await (const piece of pieces(file.place, stop.signal)) await file.add(piece);
+      await file.complete();
+      return true;
+    } catch (error) {
+      if (stop.signal.aborted) return file.interrupt(identity).then(() => false);
+      await file.abandon();
+      throw error;
+    }
+  };
+}
+
+async function sinkOf(path: string, flags: ExportFlags, command: Command): Promise<Sink> {
   // Of a file that is there, only the folder has to be writable.
-  if (file !== '-' && !existsSync(file)) requireWritable(file);
-  await withClient(flags, async (client) => {
-    let rows = 0;
-    const counted = async function* () {
-      for await (const piece of exportLines(client, flags)) {
-        for (let at = piece.indexOf('\n'); at >= 0; at = piece.indexOf('\n', at + 1)) rows++;
+  if (path !== '-' && !existsSync(path)) requireWritable(path);
+  if (path !== '-' && !(await isSpecial(path))) return fileSink(path, flags);
+  if (flags.resume)
+    command.error('error: --resume needs a file; what has gone into a pipe cannot be gone on with');
+  return async (pieces) => {
+    async function* all(): AsyncGenerator<Buffer> {
+      for await (const { bytes } of pieces(BEGINNING)) yield bytes;
+    }
+    if (path !== '-') await writeFile(path, all());
+    else for await (const bytes of all()) await write(bytes);
+    return true;
+  };
+}
+
+async function runExport(path: string, flags: ExportFlags, command: Command): Promise<number> {
+  const sink = await sinkOf(path, flags, command);
+  return withClient(flags, async (client) => {
+    let place = BEGINNING;
+    let hide = (): void => {};
+    async function* pieces(start: Place, signal?: AbortSignal): AsyncGenerator<Piece> {
+      place = start;
+      // Not among lines that go to the same terminal.
+      if (showsProgress() && !(path === '-' && process.stdout.isTTY))
+        hide = showExport(client, flags.keyspace, () => place);
+      for await (const piece of exportPieces(client, flags, start, signal)) {
         yield piece;
+        place = piece.place;
       }
-    };
-    if (file !== '-') await writeFileWhole(file, counted());
-    else for await (const piece of counted()) await write(piece);
-    if (flags.json) note(JSON.stringify({ event: 'exported', rows }));
-    else if (file !== '-') note(`exported ${rows.toLocaleString('en')} values to ${file}`);
+    }
+    const isWhole = await sink(pieces).finally(() => hide());
+    const { rows } = place;
+    const values = `${rows.toLocaleString('en')} values`;
+    if (flags.json) note(JSON.stringify({ event: isWhole ? 'exported' : 'interrupted', rows }));
+    else if (!isWhole) note(`stopped after ${values}; the same command with --resume goes on from there`);
+    else if (path !== '-') note(`exported ${values} to ${path}`);
+    return isWhole ? EXIT.OK : EXIT.INTERRUPTED;
   });
 }
 
 /** Adds the command `export`. */
-export function addExportCommand(program: Command): void {
+export function addExportCommand(program: Command, done: SetStatus): void {
   withKeyspace(program.command('export'), TIMEOUT_MS)
     .description('print the values of a keyspace as JSON Lines')
     .argument('[file]', 'where to write; - is stdout', '-')
     .option('--with-keys', 'a backup: keys, values, and all else that `import` restores them by', false)
+    .option('--resume', 'go on with an export to this file that Ctrl-C has interrupted', false)
     .addHelpText(
       'after',
       '\nThe output is always JSON Lines; --json adds a last line on stderr with the number of rows.\n' +
         'Bytes are printed as {"$base64": "..."}.\n' +
         '\nExamples:\n  ringkeep export users.jsonl --keyspace users\n  ringkeep export --with-keys | gzip > backup.jsonl.gz\n',
     )
-    .action((file: string, flags: ExportFlags) => runExport(file === '/dev/stdout' ? '-' : file, flags));
+    .action(async (file: string, flags: ExportFlags, command: Command) =>
+      done(await runExport(file === '/dev/stdout' ? '-' : file, flags, command)),
+    );
 }

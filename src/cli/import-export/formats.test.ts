@@ -5,7 +5,6 @@ import iconv from 'iconv-lite';
 import { describe, expect, it } from 'vitest';
 import { rowLine } from './export-row.ts';
 import { beginReading, type ReadingOptions } from './formats.ts';
-import { progressText } from './progress.ts';
 
 /** `KEY=VALUE` or `LINE: ERROR` for each record of an input that comes in pieces of three bytes. */
 async function read(input: string | Uint8Array, options: Partial<ReadingOptions> = {}): Promise<string[]> {
@@ -188,12 +187,4 @@ describe('a row of an export', () => {
     expect(await read(edited, { key: undefined })).toEqual([told(/remove "crc"/)]);
     expect(await read(edited.replace(/,"bytes.*/, '}}'), { key: undefined })).toEqual(['k=2']);
   });
-});
-
-it('progress tells the time left by what this run has read', () => {
-  const figures = { records: 30_000, bytes: 500, bytesTotal: 1_000 };
-  expect(progressText(figures, 10, 400)).toBe(
-    '[############............] 50 %  30,000 records, 3,000/s, 50 s left',
-  );
-  expect(progressText({ ...figures, bytesTotal: null }, 10, 0)).toBe('500 B, 30,000 records, 3,000/s');
 });

@@ -1,12 +1,12 @@
 /** The command `import`: its options, and where a run begins. */
 import { existsSync } from 'node:fs';
 import { type Command, InvalidArgumentError, Option } from 'commander';
+import { Loader } from '../../client/features/index.ts';
 import type { Ack } from '../../client/index.ts';
 import {
   ackOption,
   clusterStatus,
   count,
-  given,
   inKeyspace,
   invalid,
   isJson,
@@ -48,9 +48,8 @@ Examples:
 
 /** Returns what writes rows into a keyspace. */
 function writerTo(keys: KeyOperations, { ack }: ImportFlags): ImporterOptions['put'] {
-  const options = given({ ack });
-  return ({ key, value, codec }, ttlMs) =>
-    keys.putEncoded(key, value, codec, ttlMs === null ? options : { ...options, ttlMs });
+  const loader = new Loader(keys.context, ack);
+  return ({ key, value, codec }, ttlMs, ended) => loader.put(key, { value, codec, ttlMs: ttlMs ?? 0 }, ended);
 }
 
 /** Opens what is imported without `--key`; unless that is an export, the command line is wrong. */
@@ -151,7 +150,7 @@ export function addImportCommand(program: Command, done: SetStatus): void {
         .default('json'),
     )
     .addOption(ackOption())
-    .option('--concurrency <n>', 'writes that are open at once', count(1, 4_096), 512)
+    .option('--concurrency <n>', 'writes that are open at once', count(1, 4_096), 4_096)
     .option('--max-errors <n>', 'bad lines to leave out before giving up', count(0, 2 ** 31), 100)
     .option('--rejected <file>', 'where to keep bad lines (default: <file>.rejected)')
     .addOption(

@@ -44,6 +44,10 @@ async function* lines(text: string, after = 0): AsyncGenerator<Line> {
   yield* splitter.finish();
 }
 
+function withCallback(put: (row: Row, ttlMs: number | null) => Promise<unknown>): ImporterOptions['put'] {
+  return (row, ttlMs, ended) => void put(row, ttlMs).then(() => ended(), ended);
+}
+
 interface Run {
   readonly importer: Importer;
   readonly badLines: BadLine[];
@@ -61,7 +65,7 @@ function start(
     concurrency: 4,
     errorsMax: 100,
     done: NOTHING_DONE,
-    put: store.put,
+    put: withCallback(store.put),
     onBadLine: (line) => badLines.push(line),
     onEnding: () => {},
     ...more,
@@ -121,7 +125,9 @@ describe('Importer', () => {
       stored.push(`${key}=${Buffer.from(bytes).toString('utf8')}`);
       return Promise.resolve();
     };
-    const run = start('\n  \n{ "id": 7, "big": 12345678901234567890, "x": 1.0 }\n', store, { put });
+    const run = start('\n  \n{ "id": 7, "big": 12345678901234567890, "x": 1.0 }\n', store, {
+      put: withCallback(put),
+    });
     expect(await run.result).toBe(true);
     expect(stored).toEqual(['7={ "id": 7, "big": 12345678901234567890, "x": 1.0 }']);
     expect(run.importer.counts).toEqual({ imported: 1, blank: 2, bad: 0 });

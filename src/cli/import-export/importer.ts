@@ -4,6 +4,7 @@
  * line's: retrying is the client's, and what is left is for the next run.
  * INVARIANT: two writes of one key are never open at once, so the last record of a key wins.
  */
+import { toLatin1 } from '../../common/bytes.ts';
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import { TTL_MS_MAX } from '../../common/limits.ts';
 import { describe } from '../../wire/protocol/index.ts';
@@ -22,8 +23,8 @@ export interface ImporterOptions {
   readonly errorsMax: number;
   /** What earlier runs have done; the lines begin after it. */
   readonly done: Done;
-  /** Writes one record; rejects with RingkeepError. */
-  readonly put: (row: Row, ttlMs: number | null) => Promise<unknown>;
+  /** Writes one record. `ended` is told later, with a RingkeepError if it has failed: promises for each record cost a third of the time. */
+  readonly put: (row: Row, ttlMs: number | null, ended: (error?: unknown) => void) => void;
   /** Told of every bad line; with its bytes, unless they are too many or the import stops before it. */
   readonly onBadLine: (line: BadLine, leftOut: Uint8Array | null) => void;
   /** Told once no further lines are wanted, so that a wait for input can be ended. */
@@ -107,7 +108,12 @@ export class Importer {
   async run(lines: AsyncIterable<Line>): Promise<boolean> {
     try {
       for await (const line of lines) {
-        if (!(await this.#take(line))) break;
+        while (!this.#ending && this.#prefix.waiting >= WAITING_MAX) await this.#change();
+        const row = this.#ending ? null : this.#read(line);
+        const key = row === null ? '' : toLatin1(row.key);
+        while (row !== null && !this.#ending && !this.#hasRoomFor(key)) await this.#change();
+        if (row !== null && !this.#ending) this.#write(line, key, row);
+        if (this.#ending) break;
       }
     } catch (error) {
       // Once nothing more is wanted, an input that breaks off is as good as its end.
@@ -122,30 +128,25 @@ export class Importer {
     return this.#stopped || this.#failure !== null;
   }
 
-  /** Starts a line's write as soon as there is room. Resolves with false when no more lines are wanted. */
-  async #take(line: Line): Promise<boolean> {
-    const { rowOf, concurrency } = this.#options;
-    while (!this.#ending && this.#prefix.waiting >= WAITING_MAX) await this.#change();
-    if (this.#ending) return false;
+  /** Returns what is to be written of a line; null: nothing, and the line is settled. */
+  #read(line: Line): Row | null {
     try {
-      const row = rowOf(line);
-      if (row === null) {
-        this.#blank++;
-        this.#prefix.add(line)();
-        return true;
-      }
-      const key = Buffer.from(row.key).toString('latin1');
-      const full = () => this.#openKeys.size >= concurrency || this.#openBytes >= OPEN_BYTES_MAX;
-      while (!this.#ending && (full() || this.#openKeys.has(key))) await this.#change();
-      if (this.#ending) return false;
-      void this.#write(line, key, row);
+      const row = this.#options.rowOf(line);
+      if (row !== null) return row;
+      this.#blank++;
+      this.#prefix.add(line)();
     } catch (error) {
       this.#refuse(line, error, this.#prefix.add(line));
     }
-    return !this.#ending;
+    return null;
   }
 
-  async #write(line: Line, key: string, row: Row): Promise<void> {
+  #hasRoomFor(key: string): boolean {
+    const isFull = this.#openKeys.size >= this.#options.concurrency || this.#openBytes >= OPEN_BYTES_MAX;
+    return !isFull && !this.#openKeys.has(key);
+  }
+
+  #write(line: Line, key: string, row: Row): void {
     const done = this.#prefix.add(line);
     const ttlMs = row.expiresAt === 0 ? null : Math.min(row.expiresAt - Date.now(), TTL_MS_MAX);
     if (ttlMs !== null && ttlMs <= 0) {
@@ -156,16 +157,16 @@ export class Importer {
     const bytes = Math.max(row.value.length, line.bytes!.length);
     this.#openKeys.add(key);
     this.#openBytes += bytes;
-    try {
-      await this.#options.put(row, ttlMs);
-      this.#imported++;
-      done();
-    } catch (error) {
-      this.#refuse(line, error, done);
-    }
-    this.#openKeys.delete(key);
-    this.#openBytes -= bytes;
-    this.#changed();
+    this.#options.put(row, ttlMs, (error) => {
+      if (error !== undefined) this.#refuse(line, error, done);
+      else {
+        this.#imported++;
+        done();
+      }
+      this.#openKeys.delete(key);
+      this.#openBytes -= bytes;
+      this.#changed();
+    });
   }
 
   #refuse(line: Line, error: unknown, done: (bad: BadLine) => void): void {

@@ -84,7 +84,8 @@ export class LineSplitter {
     let bytes: Uint8Array | null = null;
     if (this.#partBytes <= this.#lineBytesMax) {
       bytes = this.#parts.length === 1 ? this.#parts[0]! : Buffer.concat(this.#parts);
-      bytes = bytes.subarray(0, bytes.findLastIndex((byte) => byte !== CR) + 1);
+      if (bytes[bytes.length - 1] === CR)
+        bytes = bytes.subarray(0, bytes.findLastIndex((byte) => byte !== CR) + 1);
       if (this.#end === this.#partBytes && startsWithMark(bytes))
         bytes = bytes.subarray(BYTE_ORDER_MARK.length);
     }

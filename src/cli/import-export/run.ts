@@ -2,11 +2,10 @@
  * One run of an import: puts the input, the importer, the checkpoint and the file of rejected lines together, and says how it went.
  * INVARIANT: the checkpoint is removed only when every line was taken; in every other case it stays or is written.
  */
-import { EXIT, note, print, printJson } from '../shared/index.ts';
+import { EXIT, note, print, printJson, showProgress } from '../shared/index.ts';
 import { BAD_LINES_KEPT, type BadLine, type Checkpoint, type Done } from './checkpoint.ts';
 import { type ImportCounts, Importer, type ImporterOptions } from './importer.ts';
 import type { Input } from './input.ts';
-import { showProgress } from './progress.ts';
 import { Rejected } from './rejected.ts';
 
 /** The options of the command that a run goes by. */
@@ -111,9 +110,10 @@ export class ImportRun {
       if (failure !== null) this.#importer.abort(failure);
     }, CHECKPOINT_MS);
     const endProgress = showProgress(() => ({
-      records: this.#importer.counts.imported,
+      count: this.#importer.counts.imported,
+      of: 'records',
       bytes: input.bytesRead(),
-      bytesTotal: input.size,
+      total: input.size,
     }));
     let complete = false;
     let failure: unknown;

@@ -3,6 +3,7 @@
  * INVARIANT: unless somebody has answered the question, a whole keyspace goes only with `--all`: an unset variable looks like no prefix.
  */
 import type { Command } from 'commander';
+import { clearPrefix } from '../../client/features/index.ts';
 import type { RingkeepClient } from '../../client/index.ts';
 import {
   ackOption,
@@ -10,13 +11,17 @@ import {
   EXIT,
   inKeyspace,
   isPersonThere,
+  type KeyOperations,
   note,
   print,
   printJson,
   type SetStatus,
   shownError,
+  showProgress,
+  showsProgress,
   withKeyspace,
 } from '../shared/index.ts';
+import { countKeys } from './counting.ts';
 import {
   hasCondition,
   type WriteFlags,
@@ -74,6 +79,22 @@ function deleteKeys(named: readonly string[], flags: DeletionFlags, command: Com
   });
 }
 
+/** Clears with a progress bar; resolves with the number of deleted keys. */
+function clearShown(
+  target: KeyOperations,
+  prefix: string,
+  flags: DeletionFlags,
+  total: number | null,
+): Promise<number> {
+  let count = 0;
+  const hide = showProgress(() => ({ count, of: 'keys', total }));
+  return clearPrefix(target.context, prefix, writeOptions(flags), async (key, options) => {
+    const receipt = await target.delete(key, options);
+    count++;
+    return receipt;
+  }).finally(hide);
+}
+
 /** Deletes the keys that begin with `prefix`, and resolves with the exit status. */
 function clearKeys(prefix: string, flags: DeletionFlags, command: Command): Promise<number> {
   if (flags.all && prefix !== '')
@@ -81,12 +102,12 @@ function clearKeys(prefix: string, flags: DeletionFlags, command: Command): Prom
   if (prefix === '' && !flags.all && !isAsked(flags))
     command.error('error: the prefix is missing or empty; to delete every key of the keyspace, add --all');
   return inKeyspace(flags, async (target, client) => {
-    const found = isAsked(flags) ? await target.count(prefix) : null;
-    if (found) {
+    const found = isAsked(flags) || showsProgress() ? await countKeys(target, prefix) : null;
+    if (found && isAsked(flags)) {
       const which = prefix === '' ? ', all that there are,' : ` with the prefix ${JSON.stringify(prefix)}`;
       if (await isDeclined(`${counted(found)}${which}`, flags)) return EXIT.FAILED;
     }
-    await tell(found === 0 ? 0 : await target.clear(prefix, writeOptions(flags)), client, flags);
+    await tell(found === 0 ? 0 : await clearShown(target, prefix, flags, found), client, flags);
     return EXIT.OK;
   });
 }

@@ -16,6 +16,7 @@ import {
   printResult,
   withKeyspace,
 } from '../shared/index.ts';
+import { countKeys } from './counting.ts';
 import { shownValue } from './shown-value.ts';
 
 interface RangeFlags extends KeyspaceFlags, RangeOptions {
@@ -75,7 +76,7 @@ async function scan(prefix: string, flags: ScanFlags): Promise<void> {
   await inKeyspace(flags, async (keyspace) => {
     const { timeout: timeoutMs, json, keys, reverse, limit } = flags;
     if (flags.count) {
-      const found = await keyspace.count(prefix, { ...boundsOf(flags), timeoutMs });
+      const found = await countKeys(keyspace, prefix, { ...boundsOf(flags), timeoutMs });
       return printResult(flags, { count: found }, `${found}`);
     }
     const options = { ...boundsOf(flags), timeoutMs, reverse, ...given({ limit }) };

@@ -24,6 +24,7 @@ import {
   type FencedOptions,
   NO_OPTIONS,
   OPTION_NAMES,
+  type WriteOptions,
 } from './options.ts';
 import type { Receipt } from './results.ts';
 import {
@@ -109,6 +110,16 @@ export function batchSpec(
   const resultOf = options.ifFence === undefined ? asBatchReceipt : asFencedReceipt;
   const spec = callSpec(defaults, 'batch', resultOf, batch[0]!.key, options);
   return Object.assign(spec, { ack: ackName(ack), batch, idempotencyKey });
+}
+
+/** Returns the spec of a run of plain puts: different keys of one partition, whatever their tags. The leader checks them. */
+export function runSpec(
+  defaults: CallDefaults,
+  batch: readonly BatchItem[],
+  options: WriteOptions,
+): OperationSpec<Receipt> {
+  const spec = callSpec(defaults, 'batch', asReceipt, batch[0]!.key, options);
+  return Object.assign(spec, { ack: ackName(checkAck(options.ack, defaults.ack)), batch, isRun: true });
 }
 
 function encodeItems(

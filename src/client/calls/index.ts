@@ -5,6 +5,7 @@ export {
   type BatchOperation,
   type BatchReceipt,
   batchSpec,
+  runSpec,
 } from './batch.ts';
 export {
   CODEC_TAGS,

@@ -43,6 +43,8 @@ export interface OperationSpec<R = unknown> {
   watch: WatchOperation | null;
   /** Of batches. */
   batch: readonly BatchItem[] | null;
+  /** Of a batch: it is sent as a run. */
+  isRun: boolean;
   /** Empty: none. */
   idempotencyKey: Uint8Array;
   salt: SaltOperation | null;

@@ -72,6 +72,7 @@ export function createSpec<R>(
     scan: null,
     watch: null,
     batch: null,
+    isRun: false,
     idempotencyKey: NO_BYTES,
     salt: null,
     level: 'READ_LINEARIZABLE',

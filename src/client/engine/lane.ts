@@ -95,8 +95,8 @@ export class Lane {
   }
 
   /** Whether the other side knows what this asks for: an earlier version would pass over a part of it. */
-  knows({ members, isInquiry, saltSet, spec: { scan, watch } }: Operation): boolean {
-    if (members !== null) return isInquiry || this.takesRuns;
+  knows({ members, isInquiry, saltSet, spec: { scan, watch, isRun } }: Operation): boolean {
+    if (members !== null || isRun) return isInquiry || this.takesRuns;
     if (saltSet === 0 && scan === null && watch === null) return true;
     return this.#protocol >= sinceProtocol({ saltSet, scan, watch });
   }
@@ -322,7 +322,7 @@ function buildRequest(operation: Operation, id: number, timeLeftMs: number): Req
       request.watch = spec.watch;
       break;
     case 'batch':
-      request.batch = { items: [...spec.batch!] };
+      request.batch = spec.isRun ? { items: [...spec.batch!], run: true } : { items: [...spec.batch!] };
       break;
     case 'salt':
       request.salt = spec.salt;

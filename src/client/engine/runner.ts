@@ -475,7 +475,7 @@ export class OperationRunner {
     }
     if (!lane.knows(operation)) {
       const text = `${lane.address} speaks an earlier protocol, which has no such ${kind}`;
-      if (operation.members !== null)
+      if (operation.members !== null || operation.spec.isRun)
         return this.#failed(operation, new RingkeepError('VERSION_MISMATCH', text));
       return this.#failWith(operation, 'VERSION_MISMATCH', text);
     }

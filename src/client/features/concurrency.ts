@@ -4,10 +4,14 @@
 const MANY_OPEN_MAX = 1_024;
 
 /**
- * Runs a job for each item, at most MANY_OPEN_MAX at once, and resolves with their results in the order of the items. Rejects with the first
+ * Runs a job for each item, at most `openMax` at once, and resolves with their results in the order of the items. Rejects with the first
  * error and then starts no further job.
  */
-export async function mapBounded<I, R>(items: readonly I[], job: (item: I) => Promise<R>): Promise<R[]> {
+export async function mapBounded<I, R>(
+  items: readonly I[],
+  job: (item: I) => Promise<R>,
+  openMax = MANY_OPEN_MAX,
+): Promise<R[]> {
   const results = new Array<R>(items.length);
   let next = 0;
   let failed = false;
@@ -22,6 +26,6 @@ export async function mapBounded<I, R>(items: readonly I[], job: (item: I) => Pr
       }
     }
   };
-  await Promise.all(Array.from({ length: Math.min(items.length, MANY_OPEN_MAX) }, worker));
+  await Promise.all(Array.from({ length: Math.min(items.length, openMax) }, worker));
   return results;
 }

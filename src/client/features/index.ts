@@ -5,6 +5,7 @@ export type { KeyspaceContext } from './context.ts';
 export { HistoryRecorder } from './history.ts';
 export { Lease } from './lease.ts';
 export { type LeaseClock, leaseClockAt, processLeaseClock, steeredClocks } from './lease-clock.ts';
+export { Loader } from './loader.ts';
 export { type Lock, takeLease, takeLock, tryLock } from './lock.ts';
 export { type CacheFigures, type CacheOptions, checkCache, NearCache } from './near-cache.ts';
 export {
@@ -21,6 +22,7 @@ export {
 export { ReadView } from './read-view.ts';
 export {
   type CountOptions,
+  countPartition,
   countRows,
   entryOf,
   keyOf,

@@ -67,6 +67,7 @@ export interface ScannedEntry<T = unknown> extends ScannedKey {
 const COUNT_NAMES: ReadonlySet<string> = new Set([...RANGE_NAMES, 'timeoutMs', 'signal']);
 const SCAN_NAMES: ReadonlySet<string> = new Set([...COUNT_NAMES, 'reverse', 'limit', 'pageBytes']);
 const PAGE_BYTES_MIN = 16 * 1024;
+const COUNTED_AT_ONCE_MIN = 4;
 
 /** What pages are asked for. */
 export interface PageQuery {
@@ -211,27 +212,60 @@ export async function* scanRows(
   }
 }
 
-/** Does `Keyspace.count`. */
+/** How far a count has come: the keys so far, and a guess at all of them once a partition is through. */
+export type CountProgress = (count: number, total: number | null) => void;
+
+function countQuery(context: KeyspaceContext, range: Range, options: CountOptions): PageQuery {
+  checkNames('count', options, COUNT_NAMES);
+  return { ...scanQuery(context, range, 'SCAN_COUNT', options), pageBytes: SCAN_BYTES_MAX };
+}
+
+/** Counts the keys of one partition, by default all of the keyspace; `add` is told those of each page. */
+export async function countPartition(
+  context: KeyspaceContext,
+  partition: number,
+  query = countQuery(context, rangeOf('', {}), {}),
+  add: (keys: number) => void = () => {},
+): Promise<number> {
+  let count = 0;
+  let cursor = NO_BYTES;
+  do {
+    const page = await readPage(context, partition, query, cursor, Number.POSITIVE_INFINITY);
+    count += page.count;
+    add(page.count);
+    cursor = page.cursor;
+  } while (cursor.length > 0);
+  return count;
+}
+
+/** Does `Keyspace.count`. With `progress`, only some partitions are counted at a time, so that the first ones tell of the rest. */
 export async function countRows(
   context: KeyspaceContext,
   prefix: Key,
   options: CountOptions,
+  progress?: CountProgress,
 ): Promise<number> {
   const range = rangeOf(prefix, options);
-  checkNames('count', options, COUNT_NAMES);
-  const query = { ...scanQuery(context, range, 'SCAN_COUNT', options), pageBytes: SCAN_BYTES_MAX };
+  const query = countQuery(context, range, options);
   const { runner, cluster } = context;
   if (isEmpty(range)) return 0;
   if (cluster.partitions === 0) await runner.ready(query.timeoutMs);
+  const partitions = partitionsOf(range, cluster.partitions);
+  const through = { partitions: 0, keys: 0 };
   let count = 0;
-  await mapBounded(partitionsOf(range, cluster.partitions), async (partition) => {
-    let cursor = NO_BYTES;
-    do {
-      const page = await readPage(context, partition, query, cursor, Number.POSITIVE_INFINITY);
-      count += page.count;
-      cursor = page.cursor;
-    } while (cursor.length > 0);
-  });
+  const add = (keys: number): void => {
+    count += keys;
+    progress?.(
+      count,
+      through.partitions === 0 ? null : (through.keys * partitions.length) / through.partitions,
+    );
+  };
+  const countOne = async (partition: number): Promise<void> => {
+    const keys = await countPartition(context, partition, query, add);
+    through.keys += keys;
+    through.partitions += 1;
+  };
+  await mapBounded(partitions, countOne, progress && Math.max(COUNTED_AT_ONCE_MIN, partitions.length >> 2));
   return count;
 }
 

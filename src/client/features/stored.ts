@@ -6,7 +6,9 @@
 import { bytesEqual, NO_BYTES } from '../../common/bytes.ts';
 import { assert } from '../../common/errors.ts';
 import { KEYSPACE_BYTES_MAX, PARTITIONS_MAX, SCAN_BYTES_MAX } from '../../common/limits.ts';
+import { type Reply, unpackRows } from '../../wire/protocol/index.ts';
 import {
+  type Answered,
   asStored,
   checkNames,
   createSpec,
@@ -89,12 +91,19 @@ export async function* scanPages(
   const timeoutMs = timeoutOf(context, options);
   let cursor = options.cursor ?? NO_BYTES;
   do {
-    const spec = createSpec('scan', asPage, keyspace, NO_BYTES, performance.now() + timeoutMs);
-    spec.scan = { partition, cursor, bytesMax, allKeyspaces };
+    const spec = createSpec('scan', asPackedPage, keyspace, NO_BYTES, performance.now() + timeoutMs);
+    spec.scan = { partition, cursor, bytesMax, allKeyspaces, packed: !allKeyspaces };
     spec.signal = options.signal ?? null;
     const page = await context.runner.submit(spec);
     assert(page.cursor.length === 0 || !bytesEqual(page.cursor, cursor), 'a page moves its cursor on');
     cursor = page.cursor;
     yield page;
   } while (cursor.length > 0);
+}
+
+/** Packed rows share the memory of their message. */
+function asPackedPage(reply: Reply, operation: Answered): ScanPage {
+  const page = asPage(reply, operation);
+  const packed = reply.rows?.packed;
+  return packed?.length ? { ...page, rows: unpackRows(packed, operation.spec.keyspace) } : page;
 }

@@ -440,9 +440,10 @@ function writeScanOperation(writer: ProtoWriter, message: wire.ScanOperation): v
   if (message.content) writer.uint(9, ScanContent.indexOf(message.content));
   if (message.view) writer.text(10, message.view);
   if (message.viewUse) writer.uint(11, ViewUse.indexOf(message.viewUse));
+  if (message.packed) writer.bool(12, message.packed);
 }
 function readScanOperation(reader: ProtoReader, outer: number): wire.ScanOperation {
-  const message: Writable<wire.ScanOperation> = { partition: 0, cursor: EMPTY_BYTES, bytesMax: 0, allKeyspaces: false, from: EMPTY_BYTES, to: EMPTY_BYTES, reverse: false, rowsMax: 0, content: 'SCAN_ROWS', view: '', viewUse: 'VIEW_NONE' };
+  const message: Writable<wire.ScanOperation> = { partition: 0, cursor: EMPTY_BYTES, bytesMax: 0, allKeyspaces: false, from: EMPTY_BYTES, to: EMPTY_BYTES, reverse: false, rowsMax: 0, content: 'SCAN_ROWS', view: '', viewUse: 'VIEW_NONE', packed: false };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.partition = reader.uint();
     else if (field === 2) message.cursor = reader.bytes();
@@ -455,6 +456,7 @@ function readScanOperation(reader: ProtoReader, outer: number): wire.ScanOperati
     else if (field === 9) message.content = reader.named(ScanContent, 'kind of scan');
     else if (field === 10) message.view = reader.text();
     else if (field === 11) message.viewUse = reader.named(ViewUse, 'kind of scan');
+    else if (field === 12) message.packed = reader.bool();
     else reader.skip();
   reader.leave(outer);
   return message;
@@ -578,15 +580,17 @@ function writeRows(writer: ProtoWriter, message: wire.Rows): void {
   if (message.index) writer.uint(3, message.index);
   if (message.count) writer.uint(4, message.count);
   if (message.view) writer.text(5, message.view);
+  if (message.packed) writer.bytes(6, message.packed);
 }
 function readRows(reader: ProtoReader, outer: number): wire.Rows {
-  const message: Writable<wire.Rows> = { rows: [], cursor: EMPTY_BYTES, index: 0, count: 0, view: '' };
+  const message: Writable<wire.Rows> = { rows: [], cursor: EMPTY_BYTES, index: 0, count: 0, view: '', packed: EMPTY_BYTES };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.rows.push(readRow(reader, reader.enter(), message.rows.at(-1)));
     else if (field === 2) message.cursor = reader.bytes();
     else if (field === 3) message.index = reader.uint();
     else if (field === 4) message.count = reader.uint();
     else if (field === 5) message.view = reader.text();
+    else if (field === 6) message.packed = reader.bytes();
     else reader.skip();
   reader.leave(outer);
   return message;

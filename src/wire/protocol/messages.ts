@@ -175,6 +175,7 @@ export interface ScanOperation {
   content?: ScanContent;
   view?: string; // read in this view, which VIEW_OPEN has told; empty: as of now
   viewUse?: ViewUse;
+  packed?: boolean; // the rows may come as Rows.packed. Not with all_keyspaces. Servers that do not know it tell Rows.rows
 }
 export type ScanContent = 'SCAN_ROWS' | 'SCAN_KEYS' | 'SCAN_COUNT';
 /** A read view is a partition as it was at one moment. The node that has opened it keeps it, while it is used at least once a minute, until it stops or drops its replica; also when another node leads meanwhile. */
@@ -243,6 +244,7 @@ export interface Rows {
   index?: number; // the entry that the page is as of; 0: told by a node that speaks an earlier protocol
   count?: number; // of SCAN_COUNT: rows of this page
   view?: string; // of VIEW_OPEN: to be named by what is read in it
+  packed?: Uint8Array;
 }
 export interface Row {
   keyspace: string;

@@ -70,7 +70,7 @@ export function callsOf({ batch, gets }: Request): number {
 }
 
 function sizeOfRows(rows: Rows): number {
-  let size = bytes(rows.cursor) + 2 * NUMBER + text(rows.view ?? '');
+  let size = bytes(rows.cursor) + 2 * NUMBER + text(rows.view ?? '') + (rows.packed ? bytes(rows.packed) : 0);
   for (const row of rows.rows) {
     size += NESTED + 3 * NUMBER + text(row.keyspace) + bytes(row.key) + bytes(row.value);
   }

@@ -114,6 +114,7 @@ export class SimRoutedClient implements WorkloadClient {
       ttlMs: kind === 'put' ? 0 : ttlMs,
       batch: kind === 'batch' ? wireItems(items, inputs) : null,
       slidingMs: 0,
+      isRun: false,
       idempotencyKey: Buffer.from(wish.once),
       salt: null,
       unread: wish.unread,

@@ -78,6 +78,7 @@ const scan = fc.record({
   rowsMax: uint32,
   content: fc.constantFrom('SCAN_ROWS' as const, 'SCAN_KEYS' as const, 'SCAN_COUNT' as const),
   view: text,
+  packed: fc.boolean(),
   viewUse: fc.constantFrom('VIEW_NONE' as const, 'VIEW_OPEN' as const, 'VIEW_CLOSE' as const),
 });
 const watch = fc.record({
@@ -240,6 +241,7 @@ export const reply: fc.Arbitrary<Reply> = fc.oneof(
       index: uint64,
       count: uint64,
       view: text,
+      packed: bytes,
     }),
   }),
   fc.record({

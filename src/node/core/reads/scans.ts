@@ -3,11 +3,17 @@
  * view shows them that an earlier page has opened. Salted counters are shown with their sub-counters, which are summed up for each page, at the weaker
  * level where no other is there; a read view cannot do that, and is not opened where there are some.
  */
-import { keyAfter, NO_BYTES } from '../../../common/bytes.ts';
+import { compareAt, keyAfter, NO_BYTES } from '../../../common/bytes.ts';
 import type { DiskError } from '../../../common/disk/disk.ts';
 import { RingkeepError } from '../../../common/errors.ts';
 import { SCAN_BYTES_MAX, SCAN_ROWS_MAX } from '../../../common/limits.ts';
-import type { Request, Row, Rows, ScanOperation } from '../../../wire/protocol/index.ts';
+import {
+  packRows,
+  type Request,
+  type Row,
+  type Rows,
+  type ScanOperation,
+} from '../../../wire/protocol/index.ts';
 import type { Page } from '../../store/index.ts';
 import type { Host, RequestHandle } from '../host/index.ts';
 import type { Replica } from '../replication/index.ts';
@@ -67,7 +73,7 @@ export function scan(
       const done = (): void => {
         if (keeps && host.isOpen(handle)) rows.view = views.keep(state);
         else if (keeps) drop();
-        host.reply(handle, { result: 'rows', rows });
+        host.reply(handle, { result: 'rows', rows: asAsked(request, rows) });
       };
       const again = (): void => {
         if (keeps) drop();
@@ -80,6 +86,10 @@ export function scan(
       else sumUp(replica.machine.salts, led.salting, handle, rows.rows, done, again);
     });
   });
+}
+
+function asAsked({ scan }: Request, page: Rows): Rows {
+  return scan!.packed && !scan!.allKeyspaces ? { ...page, rows: [], packed: packRows(page.rows) } : page;
 }
 
 /** Takes a place for a read view of a keyspace, or returns why there can be none. */
@@ -114,7 +124,7 @@ export function scanView(views: ReadViews, host: Host, handle: RequestHandle, re
   readPage(host, state, request, (failure, rows) => {
     views.released(id);
     if (rows === null) host.fail(handle, failure ?? damagedRead(partition));
-    else host.reply(handle, { result: 'rows', rows });
+    else host.reply(handle, { result: 'rows', rows: asAsked(request, rows) });
   });
 }
 
@@ -150,7 +160,7 @@ function readPage(
     const cursor = page.more ? next : NO_BYTES;
     const passed = !page.more ? { from, to } : reverse ? { from: next, to } : { from, to: next };
     if (hasLostKeys(replica.meta, passed)) return done(lostRefusal(partition), null);
-    const count = content === 'SCAN_COUNT' ? rows.length : 0;
+    const count = content === 'SCAN_COUNT' ? (page.count ?? rows.length) : 0;
     done(null, { rows: count > 0 ? [] : rows, cursor, index, count });
   };
   if (Buffer.compare(from, to) >= 0) return took(null, { rows: [], more: false });
@@ -162,6 +172,7 @@ function readPage(
     bytesMax: pageBytes(scan.bytesMax),
     rowsMax: rowsMax > 0 ? Math.min(rowsMax, SCAN_ROWS_MAX) : SCAN_ROWS_MAX,
     reverse,
+    lastOnly: content === 'SCAN_COUNT',
     done: took,
   });
 }
@@ -199,6 +210,9 @@ function sumUp(
 /** Rows as clients see them; null: one of them is not what was written. */
 function pageRows({ rows }: Page, withValues: boolean): Row[] | null {
   const page: Row[] = [];
+  // The name of a keyspace is decoded once, not for each row.
+  let prefix = NO_BYTES;
+  let keyspace = '';
   for (const { key, value } of rows) {
     const row = rowKey(key);
     let stored: StoredValue;
@@ -210,10 +224,13 @@ function pageRows({ rows }: Page, withValues: boolean): Row[] | null {
     }
     const { version, expiresAt } = stored;
     const content = withValues ? shown(stored) : { value: NO_BYTES, codec: 0 };
-    const named = splitUserKey(row);
+    if (prefix.length === 0 || compareAt(row, 0, prefix.length, prefix) !== 0) {
+      keyspace = splitUserKey(row).keyspace;
+      prefix = row.subarray(0, 1 + row[0]!);
+    }
     page.push({
-      keyspace: named.keyspace,
-      key: named.key,
+      keyspace,
+      key: row.subarray(prefix.length),
       value: content.value,
       codec: content.codec,
       version,
