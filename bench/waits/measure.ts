@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { setTimeout as delay } from 'node:timers/promises';
-import { connect } from '#src/client/index.ts';
+import { type Ack, connect, type RingkeepClient } from '#src/client/index.ts';
 import { partitionOf } from '#src/common/hash.ts';
 import { createRandom, hexId } from '#src/common/random.ts';
 import { Operator } from './operator.ts';
@@ -56,6 +56,22 @@ function requireSame(what: string, found: number, expected: number): void {
   if (found !== expected) throw new Error(`${what}: ${found} instead of ${expected}`);
 }
 
+/** Writes a key of every partition. */
+async function writeEverywhere(client: RingkeepClient, ack: Ack): Promise<void> {
+  const partitions = await client.partitions();
+  const keys = new Map<number, string>();
+  for (let n = 0; keys.size < partitions; n++)
+    keys.set(partitionOf(Buffer.from(`p${n}`), partitions), `p${n}`);
+  await Promise.all([...keys.values()].map((key) => client.keyspace('load').put(key, 'value', { ack })));
+}
+
+/** Resolves when every partition has taken a write. */
+async function start(operator: Operator): Promise<void> {
+  await operator.up();
+  const client = connect(operator.url, { requestTimeoutMs: REQUEST_MS });
+  await writeEverywhere(client, 'quorum').finally(() => client.close());
+}
+
 /** Kills a node under writes. It is whole when every partition takes a write that all replicas have to acknowledge. */
 async function rejoin(operator: Operator, timed: Timed): Promise<void> {
   const client = connect(operator.url, { mode: 'direct', requestTimeoutMs: REQUEST_MS });
@@ -67,14 +83,10 @@ async function rejoin(operator: Operator, timed: Timed): Promise<void> {
       writes.push(keyspace.put(`k${writes.length}`, 'value').catch((error) => failures.push(error)));
   }, TURN_MS);
   try {
-    const partitions = await client.partitions();
-    const keys = new Map<number, string>();
-    for (let n = 0; keys.size < partitions; n++)
-      keys.set(partitionOf(Buffer.from(`all${n}`), partitions), `all${n}`);
     await delay(WARM_UP_MS);
     await timed('rejoin', () => {
       operator.kill('n2');
-      return Promise.all([...keys.values()].map((key) => keyspace.put(key, 'value', { ack: 'all' })));
+      return writeEverywhere(client, 'all');
     });
   } finally {
     clearInterval(writing);
@@ -89,19 +101,21 @@ async function steps(operator: Operator, { directory, file, records }: Round, ti
     requireSame('records', JSON.parse(await operator.run('scan', '--count')).count, records);
   const scale = (nodes: number) => operator.run('scale', '--nodes', `${nodes}`, '--data', operator.data);
   const output = join(directory, 'export.jsonl');
-  await timed('up', () => operator.up());
+  await timed('up', () => start(operator));
   await timed('import', () => operator.run('import', file, '--key', 'id', '--no-resume'));
   await operator.killAll();
-  await timed('upAfterKill', () => operator.up());
+  await timed('upAfterBusyKill', () => start(operator));
   await timed('count', count);
   await timed('export', () => operator.run('export', output));
   requireSame('bytes of the export', statSync(output).size, statSync(file).size);
   rmSync(output);
   await timed('backup', () => operator.run('export', output, '--with-keys'));
   rmSync(output);
+  await operator.killAll();
+  await timed('upAfterKill', () => start(operator));
   await rejoin(operator, timed);
   await operator.down();
-  await timed('upAfterStop', () => operator.up());
+  await timed('upAfterStop', () => start(operator));
   await timed('grow', () => scale(4));
   await timed('shrink', () => scale(3));
   await count();

@@ -26,6 +26,13 @@ export const WAITS = {
   up: { title: 'a fresh up', unit: 's', required: 2, goal: 1 },
   upAfterStop: { title: 'up after a clean stop', unit: 's', required: 3, goal: 1.5, grows: true },
   upAfterKill: { title: 'up after kill -9 of all', unit: 's', required: 3, goal: 1.5, grows: true },
+  upAfterBusyKill: {
+    title: 'the same at the end of the import',
+    unit: 's',
+    required: 3,
+    goal: 1.5,
+    grows: true,
+  },
   import: { title: 'import', unit: 'records/s', required: 30_000, goal: 60_000 },
   export: { title: 'export', unit: 'records/s', required: 150_000, goal: 300_000 },
   backup: { title: 'export --with-keys', unit: 'records/s', required: 150_000, goal: 300_000 },

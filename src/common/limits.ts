@@ -211,7 +211,8 @@ export const LOG_COPY_BYTES_MIN = 4 * 1024 * 1024;
  * replica needs another snapshot.
  */
 export const WAL_HELD_BYTES = 4 * 1024 ** 3;
-export const WAL_SEGMENT_BYTES = 32 * 1024 * 1024;
+/** A start after a crash copies the last segment. */
+export const WAL_SEGMENT_BYTES = 8 * 1024 * 1024;
 /**
  * Entries that hold the WAL's head back and are copied to its end, per checkpoint: an eighth of the growth
  * between two. One partition's alone may be more, since they are copied at once or not: what a leader takes

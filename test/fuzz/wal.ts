@@ -64,7 +64,7 @@ function samples(form: Form): Buffer[] {
     machine.clock.run(100);
     const files = [...machine.disk.contents()]
       .map(([path, bytes]) => [path.slice('wal/'.length), Buffer.from(bytes).toString('latin1')] as const)
-      .filter(([name]) => name !== 'RESERVE');
+      .filter(([name]) => name === 'MANIFEST' || segmentNumber(name) !== null);
     taken.push(bytesOf(files.map(([name, contents]) => `<<${name}>>${form(name, contents)}`).join('')));
   };
   wal.append({

@@ -26,6 +26,24 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     reason: /is found damaged, but nothing has damaged it/,
   },
   {
+    name: 'a summary stands for a segment above the checkpoint',
+    breaks: ['G1', 9],
+    edits: [{ in: 'replaySummaries', call: 'firstNeeded', to: 'number' }],
+    test: 'finds damage above the checkpoint before the start has ended',
+  },
+  {
+    name: 'a summary is used without its checksum',
+    breaks: ['G1', 5],
+    edits: [{ in: 'isSummaryOf', call: 'crc32c', to: 'view.getUint32(4, true)' }],
+    test: 'goes by no summary with any bit flipped',
+  },
+  {
+    name: 'damage behind a summary is not told',
+    breaks: [9],
+    edits: [{ in: 'Summaries.settle', read: 'damaged', to: '() => {}' }],
+    test: 'finds damage below the checkpoint while it runs',
+  },
+  {
     name: 'deduplication is lost in a snapshot',
     breaks: ['G4', 11],
     edits: [

@@ -54,10 +54,12 @@ interface Look {
   readonly away: readonly Supervised[];
 }
 
-const STATUS_POLL_MS = 100;
+/** Between two looks while processes start, which need the processors, and once all of them run. */
+const STARTING_POLL_MS = 100;
+const STATUS_POLL_MS = 25;
 /** So long a node is waited for that has neither attached nor failed, once the others do without it. */
 const STRAGGLER_MS = 10_000;
-const SCALE_POLL_MS = 500;
+const SCALE_POLL_MS = 250;
 const STATUS_TIMEOUT_MS = 1_000;
 /** Open requests may end; handing leaderships over is pointless when every node stops. */
 const NODE_GRACE_MS = 300;
@@ -277,7 +279,7 @@ export class Cluster {
         const logs = ephemeral ? '' : `; see \`${commandFor('logs', directory)}\``;
         throw new RingkeepError('NOT_READY', text + logs);
       }
-      await delay(STATUS_POLL_MS);
+      await delay(startingAt === now ? STARTING_POLL_MS : STATUS_POLL_MS);
     }
   }
 

@@ -22,7 +22,7 @@ import {
 import { isInUse, NODES_MAX, nodeNames, readRunning, wantNodes } from './layout.ts';
 import { commandFor, findCluster, withData } from './place.ts';
 
-const POLL_MS = 250;
+const POLL_MS = 100;
 const START_MS = 60_000;
 const REQUEST_MS = 3_000;
 
@@ -73,6 +73,22 @@ async function settled(options: ClusterOptions): Promise<ShownMoves> {
   return shown;
 }
 
+/** A `scale` that was interrupted at its very end has left the nodes that it has taken away in the cluster's list. */
+async function forgetEnded(options: Target, nodes: number): Promise<void> {
+  const { nodes: known = [], records = [] } = (await clusterStatus(options)).topology ?? {};
+  const beyond = nodeNames(NODES_MAX).slice(nodes);
+  const holders = records.flatMap(({ voters, previousVoters, learners }) => [
+    ...voters,
+    ...previousVoters,
+    ...learners,
+  ]);
+  for (const { id, alive, membership } of known) {
+    const isEnded = beyond.includes(id) && !alive && membership === 'NODE_LEAVING';
+    if (isEnded && !holders.some(({ node }) => node === id))
+      await askMoves(options, { order: 'MOVES_FORGET', node: id });
+  }
+}
+
 async function shrink(options: Target, before: number, nodes: number): Promise<ShownMoves> {
   const { replicationFactor } = await askMoves(options, { order: 'MOVES_TELL' });
   if (replicationFactor > nodes) {
@@ -100,7 +116,7 @@ async function shrink(options: Target, before: number, nodes: number): Promise<S
 export async function scaleTo(directory: string, nodes: number): Promise<ShownMoves> {
   const { nodes: before, router } = readRunning(directory);
   const options = { url: `ringkeep://${router}`, timeout: REQUEST_MS, json: false, directory };
-  if (nodes === before) return settled(options);
+  if (nodes === before) return forgetEnded(options, nodes).then(() => settled(options));
   return (nodes > before ? grow : shrink)(options, before, nodes);
 }
 

@@ -1,6 +1,6 @@
 /**
  * One process that is kept running: its first start, which may fail, and then a restart after every end, with a pause
- * that doubles while it keeps ending soon. The same address is used again as long as it is free.
+ * that grows while it keeps ending soon. The same address is used again as long as it is free.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '../../common/errors.ts';
@@ -33,7 +33,8 @@ export interface ProcessReporter {
 /** Any free port of this machine's loopback. */
 export const ANY_ADDRESS = '127.0.0.1:0';
 
-const RESTART_MS_MIN = 500;
+const RESTART_MS_MIN = 100;
+const RESTART_GROWTH = 3;
 const RESTART_MS_MAX = 10_000;
 /** A process that ran this long starts anew with the shortest pause. */
 const HEALTHY_MS = 30_000;
@@ -186,7 +187,7 @@ export class Supervised {
       this.#reporter.ended(this.spec.name, child.pid, reason, this.#restartMs);
       await this.#pause(this.#restartMs);
       if (this.#stop.signal.aborted) return;
-      this.#restartMs = Math.min(RESTART_MS_MAX, this.#restartMs * 2);
+      this.#restartMs = Math.min(RESTART_MS_MAX, this.#restartMs * RESTART_GROWTH);
       child = this.#spawn();
       const ready = await this.#whenStarted(child);
       if (ready !== null) {

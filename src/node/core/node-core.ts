@@ -436,7 +436,7 @@ export class NodeCore implements Host {
 
   /** The last step of a graceful stop; it has ended when `isCheckpointing` is false. */
   checkpointBeforeStop(): void {
-    this.#checkpoints.beforeStop();
+    this.#checkpoints.beginEarly();
   }
 
   get isCheckpointing(): boolean {
@@ -546,6 +546,7 @@ export class NodeCore implements Host {
 
   reply(handle: RequestHandle, result: Omit<Reply, 'id' | 'end'>): void {
     if (!this.#requests.close(handle)) return;
+    if (handle.cameAt !== null) this.transfers.answered(this.now - handle.cameAt);
     this.#effects.replies.push({
       connection: handle.connection,
       reply: { id: handle.id, end: true, ...result },

@@ -75,6 +75,7 @@ export class PeerLinks {
       if (role !== 'node' || nodeId === '' || nodeId === this.#options.nodeId) {
         throw new RingkeepError('INVALID_ARGUMENT', 'only another node subscribes to replication');
       }
+      this.#inbound.get(nodeId)?.link.hurry();
       return this.#options.runner.sendTo(nodeId, push);
     },
   };

@@ -12,7 +12,7 @@ import { Tail } from './tail.ts';
 /** A log of two partitions, and last a record of the first that nothing proves durable. */
 function logEndingWith(fields: Partial<RecordHeader>, payload: Uint8Array): Machine {
   const number = 1;
-  const tail = new Tail(SALT, number);
+  const tail = new Tail(SALT, number, 0);
   tail.add(TYPE_META, 2, 0, 0, 1, 0, encodeMeta(meta('b')));
   tail.add(TYPE_META, 1, 0, 0, 2, 0, encodeMeta(meta('a')));
   tail.add(TYPE_ENTRY, 1, 1, 1, 3, 2, Buffer.from('entry'));

@@ -1,7 +1,7 @@
 /**
  * Recovery of a WAL directory, blocking: reads manifest and segments, replays them, and writes what the last
- * segment held to a new one before anything is trusted. Keeps no payloads and at most two segments' bytes in
- * memory.
+ * segment held to a new one before anything is trusted. Keeps no payloads, and the bytes of a few
+ * segments only.
  * INVARIANT: a summary stands for its segment only if the whole log is found undamaged with it, and the segment has
  * no entry above its partition's checkpoint.
  * INVARIANT: nothing is offered before it is fsynced *by this process*: what was read may exist in the page
@@ -41,6 +41,9 @@ import type { PartitionLog } from './wal-index.ts';
 /** File name of the space held back for metas. */
 export const RESERVE_NAME = 'RESERVE';
 
+/** So many segments at the end of the log stay in memory once they were read. */
+const LOADED_MAX = 4;
+
 /** A segment of the recovered log. */
 export interface SegmentState extends ListedSegment {
   bytes: number;
@@ -58,6 +61,8 @@ export interface Recovered extends Pick<Replay, 'broken' | 'ends' | 'rests'> {
   readonly problems: readonly string[];
   /** The summaries that stand for segments which were not read, by their numbers. */
   readonly unchecked: ReadonlyMap<number, Uint8Array>;
+  /** The bytes of some segments by their numbers: those that the start reads next. */
+  readonly loaded: Map<number, Uint8Array>;
 }
 
 /** What a recovery tells and asks its caller. */
@@ -69,7 +74,7 @@ export interface RecoveryHooks {
 }
 
 /** A replayed log, with the copy of its last segment. */
-interface Replayed extends Pick<Recovered, 'unchecked'> {
+interface Replayed extends Pick<Recovered, 'unchecked' | 'loaded'> {
   readonly replay: Replay;
   readonly tail: Tail;
 }
@@ -171,14 +176,17 @@ function replayAll(
   summaries: ReadonlyMap<number, Uint8Array> = new Map(),
 ): Replayed {
   const { salt, segments } = manifest;
-  const tail = new Tail(salt, number);
   const lastListed = segments.at(-1);
   const last = lastListed && loadSegment(disk, directory, salt, lastListed);
+  const tail = new Tail(salt, number, last?.bytes?.length ?? 0);
   const replay = new Replay(segments[0]?.baseLsn ?? 1, provenLsn(manifest, last));
+  const loaded = new Map<number, Uint8Array>();
   for (const [at, listed] of segments.entries()) {
     const isLast = listed === lastListed;
     const summary = summaries.get(listed.number);
     const bytes = summary ?? (isLast && last ? last : loadSegment(disk, directory, salt, listed)).bytes;
+    if (!isLast && at >= segments.length - LOADED_MAX && summary === undefined && bytes !== null)
+      loaded.set(listed.number, bytes);
     const piecesOf = summary === undefined ? scanSegment : summarizedPieces;
     const placement: Placement = isLast
       ? { segment: tail.number, place: (piece: Piece & { kind: 'record' }) => tail.copy(piece) }
@@ -194,7 +202,7 @@ function replayAll(
       placement,
     );
   }
-  return { replay, tail, unchecked: summaries };
+  return { replay, tail, unchecked: summaries, loaded };
 }
 
 function readSummaries(disk: Disk, directory: string, { salt, segments }: Manifest): Map<number, Uint8Array> {
@@ -233,6 +241,7 @@ function replaySummaries(
     const again = summarizer.finish(manifest.segments[at + 1]!.baseLsn);
     if (again === null || !bytesEqual(again, summary)) return null;
     summaries.delete(listed.number);
+    if (at >= manifest.segments.length - LOADED_MAX) replayed.loaded.set(listed.number, bytes!);
   }
   return replayed;
 }
@@ -315,7 +324,7 @@ export function recover(
   const number = Math.max(0, ...numbers, ...manifest.segments.map((segment) => segment.number)) + 1;
   const mayBeQuick = checkpointOf !== undefined && problem === null;
   const quick = mayBeQuick ? replaySummaries(disk, directory, manifest, number, checkpointOf) : null;
-  const { replay, tail, unchecked } = quick ?? replayAll(disk, directory, manifest, number);
+  const { replay, tail, unchecked, loaded } = quick ?? replayAll(disk, directory, manifest, number);
   if (problem !== null) {
     replay.problems.unshift(problem);
     replay.damageAll(problem);
@@ -354,6 +363,7 @@ export function recover(
     lastLsn: replay.lastLsn,
     problems: replay.problems,
     unchecked,
+    loaded: loaded.set(number, contents),
   };
 }
 

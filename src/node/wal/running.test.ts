@@ -126,7 +126,7 @@ describe('marks', () => {
     expect(records(machine, name).length).toBe(count);
     machine.entries(1, 1, 1);
     machine.close();
-    expect(records(machine, name).at(-1)).toBe(TYPE_MARK);
+    expect(records(machine, segments(machine).at(-1)!).at(-1)).toBe(TYPE_MARK);
     machine.disk.crash();
     expect(machine.open().problems).toEqual([]);
   });

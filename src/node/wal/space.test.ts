@@ -1,6 +1,6 @@
 import { deflateSync } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
-import { Machine } from '../../../test/support/fixtures/wal-machine.ts';
+import { Machine, meta } from '../../../test/support/fixtures/wal-machine.ts';
 import { SpaceReserve } from './space.ts';
 import { WAL_DEFAULTS } from './wal.ts';
 
@@ -30,13 +30,51 @@ describe('the reserve', () => {
   });
 
   test('replaces the zeroes of 0.1.0, once', () => {
-    const { disk, reserve } = setUp(WAL_DEFAULTS.reserveBytes, 40 * MIB);
+    const { disk, clock, reserve } = setUp(WAL_DEFAULTS.reserveBytes, 40 * MIB);
     const head = () => [...disk.readSync(PATH).subarray(0, 64)];
     reserve.begin();
+    reserve.restore((error) => expect(error).toBeNull());
+    clock.run(1000);
     const first = head();
     expect(first.some(Boolean)).toBe(true);
     new SpaceReserve(disk, 'wal', WAL_DEFAULTS.reserveBytes, 0).begin();
     expect(head()).toEqual(first);
+  });
+
+  test('keeps its first piece if the disk gets full while it is filled', () => {
+    const { disk, clock, reserve } = setUp(4 * MIB);
+    reserve.begin();
+    disk.limitFreeBytes(1.5 * MIB);
+    const ends: unknown[] = [];
+    reserve.restore((error) => ends.push(error?.code));
+    clock.run(1000);
+    expect([ends, disk.readSync(PATH).length]).toEqual([['ENOSPC'], MIB]);
+    disk.limitFreeBytes(0);
+    expect([reserve.free(), disk.freeBytesSync()]).toEqual([true, MIB]);
+  });
+
+  test('is not made whole behind the back of who has taken its space', () => {
+    const { disk, clock, reserve } = setUp(4 * MIB);
+    reserve.begin();
+    const ends: unknown[] = [];
+    reserve.restore((error) => ends.push(error?.code));
+    expect(reserve.free()).toBe(true);
+    clock.run(1000);
+    expect([ends, reserve.present, disk.existsSync(PATH)]).toEqual([['ENOSPC'], false, false]);
+  });
+
+  test('lets a node promise on a disk that is full right after its first start', () => {
+    const machine = new Machine(1, { reserveBytes: 4 * MIB });
+    const { wal } = machine.open();
+    expect(machine.disk.readSync(PATH).length).toBe(MIB);
+    machine.disk.limitFreeBytes(0);
+    const lsn = wal.append({ type: 'meta', partition: 0, meta: meta('a', { promiseEpoch: 7 }) });
+    wal.flush();
+    machine.clock.run(100);
+    expect([machine.durableLsn, machine.full]).toEqual([lsn, true]);
+    machine.disk.limitFreeBytes(Number.POSITIVE_INFINITY);
+    machine.clock.run(5_000);
+    expect([machine.disk.readSync(PATH).length, machine.full]).toEqual([4 * MIB, false]);
   });
 
   test('gives the space of an old one that a full disk does not let it replace', () => {

@@ -3,16 +3,21 @@
  * place, and what recovery adds. In memory, since it is written with one blocking call. Pure.
  * INVARIANT: a copied record keeps its lsn, its chain and its durable lsn; only its place changes.
  */
-import { byteView, putRecord, recordLength, sealHeader, segmentSeed } from './record.ts';
+import { type ByteView, byteView, putRecord, recordLength, sealHeader, segmentSeed } from './record.ts';
 import { type Piece, SEGMENT_HEADER_BYTES } from './segment.ts';
+
+/** Room for what recovery adds, at first. */
+const OWN_BYTES = 64 * 1024;
 
 export class Tail {
   readonly number: number;
   readonly #seed: number;
-  #target = byteView(new Uint8Array(4096));
+  #target: ByteView;
   #end = SEGMENT_HEADER_BYTES;
 
-  constructor(salt: Uint8Array, number: number) {
+  /** `bytes`: what it will have, about. */
+  constructor(salt: Uint8Array, number: number, bytes: number) {
+    this.#target = byteView(new Uint8Array(bytes + OWN_BYTES));
     this.number = number;
     this.#seed = segmentSeed(salt, number);
   }

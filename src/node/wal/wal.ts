@@ -24,11 +24,11 @@ import { WalWriter, type WriterOptions } from './writer.ts';
  */
 export const WAL_DEFAULTS: WriterOptions = {
   segmentBytes: WAL_SEGMENT_BYTES,
-  // One block more than the zeroes of 0.1.0, which are told by their length and replaced.
-  reserveBytes: WAL_SEGMENT_BYTES + 8 * 1024 * 1024 + 4096,
+  // One block more than the zeroes of 0.1.0, which are told by their length and replaced. Its segments have 32 MiB.
+  reserveBytes: 40 * 1024 * 1024 + 4096,
   markIdleMs: 20,
   fullRetryMs: 500,
-  startMs: 1_000,
+  startMs: 3_000,
   aheadBytes: WAL_AHEAD_BYTES,
   rewriteBytes: WAL_REWRITE_BYTES,
   rewriteRunBytes: WAL_REWRITE_RUN_BYTES,
@@ -86,20 +86,21 @@ function replicasOf(recovered: Recovered): RecoveredReplica[] {
   return replicas.sort((a, b) => a.partition - b.partition);
 }
 
-/** Segments kept for replaying partition by partition: what lies behind a checkpoint is seldom more. */
-const REPLAY_SEGMENTS = 4;
+/** Of the segments kept for replaying partition by partition: what lies behind a checkpoint is seldom more. */
+const REPLAY_BYTES = 128 * 1024 * 1024;
 
 /** Reads recovered entries; keeps the bytes of a few segments until the event that opened the WAL is over. */
 function entryReader(open: OpenWal, recovered: Recovered): OpenedWal['entries'] {
   const { disk, directory, schedule } = open;
-  const cache = new Map<number, Uint8Array>();
+  const cache = recovered.loaded;
   schedule(0, () => cache.clear());
   const load = (number: number): { bytes: Uint8Array; seed: number } => {
     const bytes = cache.get(number) ?? disk.readSync(`${directory}/${segmentName(number)}`);
     cache.delete(number);
     cache.set(number, bytes);
-    const oldest = cache.keys().next();
-    if (cache.size > REPLAY_SEGMENTS && !oldest.done) cache.delete(oldest.value);
+    const [oldest] = cache.keys();
+    const held = [...cache.values()].reduce((sum, { length }) => sum + length, 0);
+    if (held > REPLAY_BYTES) cache.delete(oldest!);
     return { bytes, seed: segmentSeed(recovered.salt, number) };
   };
   return function* entries(partition: number, from: number): Generator<WalEntry> {

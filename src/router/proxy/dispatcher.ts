@@ -234,6 +234,7 @@ export class Dispatcher {
     const node = this.#routing.node(id);
     const address = node === undefined ? '' : this.#options.addressOf(node);
     const old = this.#lanes.get(id);
+    if (node?.alive && old?.address === address) old.hurry();
     if (address === '' || old?.address === address) return;
     const { connector, log, clock, protocolMax = PROTOCOL_MAX } = this.#options;
     const { clusterId } = this.#routing.topology();

@@ -71,6 +71,11 @@ export class Lane {
     this.#connection = reconnecting((signals) => this.#open(signals), undefined, options.clock);
   }
 
+  /** The node's record has changed, and says that it runs: it is dialed at once if it is not connected. */
+  hurry(): void {
+    this.#connection.hurry();
+  }
+
   /** Takes requests at present. */
   get ready(): boolean {
     return this.#stream !== null && !this.#goneAway;

@@ -15,6 +15,8 @@ export interface Backoff {
 export interface Reconnecting<C> {
   /** The connection that is open at present; undefined during a pause and after `stop()`. */
   readonly current: C | undefined;
+  /** The other side is known to be back: ends a pause at once. */
+  hurry(): void;
   /** Closes the connection and opens none any more. Idempotent. */
   stop(): void;
 }
@@ -63,6 +65,11 @@ export function reconnecting<C extends { close(): void }>(
   return {
     get current() {
       return current;
+    },
+    hurry: () => {
+      if (stopped || current !== undefined) return;
+      cancel();
+      attempt();
     },
     stop: () => {
       stopped = true;

@@ -1,5 +1,5 @@
 /**
- * When the WAL has grown enough: write every deduplication table with its applied state, make the store durable, then
+ * When the WAL has grown enough, or somewhat and writes pause: write every deduplication table with its applied state, make the store durable, then
  * let the WAL drop what neither recovery nor a follower that comes back needs.
  * The tables are handed over a few per tick: encoding all of them at once would hold up heartbeats.
  * INVARIANT: the WAL keeps every entry above a partition's stored deduplication table, as of the last finished sync.
@@ -9,15 +9,17 @@ import type { Host } from '../host/index.ts';
 import type { Machine } from '../state/index.ts';
 import type { Replica } from './replica.ts';
 
-interface CheckpointHost extends Pick<Host, 'options' | 'store'> {
+interface CheckpointHost extends Pick<Host, 'now' | 'options' | 'store'> {
   dropWalBelow(floors: Map<number, number>): void;
 }
 
 /** Remembered requests whose tables are encoded in one tick, about: 10 to 20 ms of work. */
 const REQUESTS_PER_TICK = 20_000;
 
-/** Of the growth between two checkpoints, what is worth one at a stop. */
-const STOP_PART = 1 / 16;
+/** Of the growth between two checkpoints: what is worth one at a stop or in a pause, and what is a pause, in so many ms. */
+const EARLY_PART = 1 / 16;
+const PAUSE_PART = 1 / 1_024;
+const PAUSE_MS = 900;
 
 interface Handed {
   readonly machine: Machine;
@@ -32,6 +34,8 @@ export class Checkpoints {
   #bytesAtLast: number | null = null;
   /** The first entry that the WAL still has of a partition. */
   #firstIndex: (partition: number) => number = () => 0;
+  /** The WAL's size at the last look for a pause. */
+  #look = { at: 0, bytes: 0 };
   #running = false;
   /** Tables that the store has been given and may not have finished: a sync covers only what has. */
   #handed: Map<number, Handed> | null = null;
@@ -48,6 +52,10 @@ export class Checkpoints {
     this.#bytes = bytes;
     this.#firstIndex = firstIndex;
     this.#bytesAtLast = Math.min(this.#bytesAtLast ?? 0, bytes);
+    const { now, options } = this.#host;
+    if (now - this.#look.at < PAUSE_MS) return;
+    if (Math.abs(bytes - this.#look.bytes) <= options.checkpointBytes * PAUSE_PART) this.beginEarly();
+    this.#look = { at: now, bytes };
   }
 
   /** There is more to drop than the last checkpoint has left. */
@@ -55,10 +63,10 @@ export class Checkpoints {
     if (this.#bytesAtLast !== null) this.#bytesAtLast = 0;
   }
 
-  /** The node is about to stop: a checkpoint saves its next start from reading what the WAL has grown by, if that is much. */
-  beforeStop(): void {
+  /** Writes have paused or ended: a checkpoint saves the next start from replaying what the WAL has grown by, if that is much. */
+  beginEarly(): void {
     const grown = this.#bytes - (this.#bytesAtLast ?? 0);
-    if (!this.isUnderWay && grown >= this.#host.options.checkpointBytes * STOP_PART) this.#begin();
+    if (!this.isUnderWay && grown >= this.#host.options.checkpointBytes * EARLY_PART) this.#begin();
   }
 
   #begin(): Map<number, Handed> {

@@ -83,6 +83,8 @@ export class Replica {
   #metaLsn = 0;
   /** Cleared once the switch to a snapshot is durable. */
   #oldGeneration: { readonly lsn: number; readonly generation: number } | null = null;
+  /** The last entry that the start has found. */
+  readonly #recoveredIndex: number;
 
   constructor(host: Host, { meta, log, state }: ReplicaStart, events: ReplicaEvents) {
     this.host = host;
@@ -90,6 +92,7 @@ export class Replica {
     this.meta = meta;
     this.log = log;
     this.#events = events;
+    this.#recoveredIndex = this.log.lastIndex;
     this.machine = new Machine(this.partition, meta.generation, state, this.#hooks());
   }
 
@@ -180,13 +183,27 @@ export class Replica {
     const { log } = this;
     const limit = Math.min(log.commitIndex, log.durableIndex);
     if (limit <= this.machine.decidedIndex) return;
+    const stepLimit = this.#replayLimit(limit);
     try {
-      this.machine.advance(log, limit);
+      this.machine.advance(log, stepLimit);
     } catch (error) {
       if (!(error instanceof UnknownEntryError)) throw error;
       return this.markDamaged(`an entry that this version does not know: ${error.message}`);
     }
-    this.machine.flushIfLarge();
+    // The end of the store's batch asks for the next step.
+    if (stepLimit < limit) this.machine.flush();
+    else this.machine.flushIfLarge();
+  }
+
+  /** What a crash has left to be decided again goes in steps: all at once, it keeps heartbeats back until the node counts as dead. */
+  #replayLimit(limit: number): number {
+    const last = Math.min(limit, this.#recoveredIndex);
+    let bytes = 0;
+    for (let index = this.machine.appliedIndex + 1; index < last; index++) {
+      bytes += this.log.at(index)!.bytes.length;
+      if (bytes >= this.host.options.appendBytesTarget) return index;
+    }
+    return limit;
   }
 
   // ---------------------------------------------------------------- being filled

@@ -101,6 +101,13 @@ const BATCH_BYTES_MIN = 256 * 1024;
 
 const FETCH_AHEAD_ENTRIES = 64;
 
+/**
+ * A start reads the log behind the stored deduplication table. So between checkpoints too the table goes with a batch, once the values
+ * since the last time have so many bytes for each of its entries, and for so many more: that adds about a hundredth to them.
+ */
+const BYTES_PER_DEDUP_ENTRY = 1_024;
+const DEDUP_ENTRIES_BESIDES = 16;
+
 function resultName(client: string, sequence: number): string {
   return `${client}${sequence}`;
 }
@@ -137,6 +144,8 @@ export class Machine {
   #dirtyRows: StoreWrite[] = [];
   /** Bytes of the values since then, also of those that were overwritten since. */
   #dirtyBytes = 0;
+  /** The same since the deduplication table was handed to it. */
+  #bytesSinceDedup = 0;
   #earliestExpiry = Number.POSITIVE_INFINITY;
   #handedIndex: number;
   #waiting = false;
@@ -443,8 +452,12 @@ export class Machine {
     this.#hooks.store({ kind: 'openView', done: (error, view) => done(error, mark, view) });
   }
 
-  #writeBatch(withDedup: boolean): void {
-    const mark = this.mark;
+  #writeBatch(needsDedup: boolean): void {
+    const { mark, dedup } = this;
+    this.#bytesSinceDedup += this.#dirtyBytes;
+    const entries = dedup.size + dedup.requests + DEDUP_ENTRIES_BESIDES;
+    const withDedup = needsDedup || this.#bytesSinceDedup >= entries * BYTES_PER_DEDUP_ENTRY;
+    if (withDedup) this.#bytesSinceDedup = 0;
     const values = this.#overlay.take();
     this.#pushRow(TABLE_OUTCOMES, NO_BYTES, this.outcomes.coverage(mark.index));
     this.#pushRow(TABLE_META, NO_BYTES, encodeApplied(mark, this.salts.encoded));
