@@ -52,6 +52,11 @@ async function expectReplaced(
   await expectEqualReplicas(cluster, PARTITIONS);
 }
 
+/** Values that push those before them below every checkpoint. */
+function makeOthers(): [string, string][] {
+  return Array.from({ length: 300 }, (_, at) => [`other-${at}`, 'x'.repeat(2_000)]);
+}
+
 async function setUp(nodeFlags: readonly string[] = []) {
   const cluster = await startCluster({ partitions: PARTITIONS, nodeFlags });
   const client = connect(cluster.url);
@@ -72,6 +77,29 @@ it('replaces a replica whose WAL has a flipped bit', { timeout: 200_000 }, async
   const before = await votersOn(cluster, victim);
   await victim.start();
   await expectReplaced(cluster, client, values, victim, before, damaged);
+});
+
+it('finds a flipped bit in a segment that its start has not read, and replaces the replica', {
+  timeout: 200_000,
+}, async () => {
+  const { cluster, client, values, victim } = await setUp([
+    '--wal-segment-bytes',
+    '65536',
+    '--checkpoint-bytes',
+    '65536',
+  ]);
+  await client.putMany(makeOthers(), { ack: 'all' });
+  await expectEqualReplicas(cluster, PARTITIONS);
+  await victim.kill('SIGTERM');
+  const damaged = [1];
+  const keys = keysOfPartitions(PARTITIONS, values, damaged);
+  expect(await flipBits(join(victim.data, 'wal'), '.wal', values, keys)).toEqual(keys);
+  const before = await votersOn(cluster, victim);
+  await victim.start();
+  await expectReplaced(cluster, client, values, victim, before, damaged);
+  expect(await victim.logged('node_reopening')).toMatchObject([
+    { reason: expect.stringMatching(/\.wal is not what its summary says/) },
+  ]);
 });
 
 it('replaces replicas whose stored values have flipped bits', { timeout: 300_000 }, async () => {

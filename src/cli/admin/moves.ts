@@ -197,7 +197,7 @@ export function addRebalanceCommand(program: Command, done: SetStatus): void {
     .option('--no-wait', 'begin, and do not wait for the end')
     .option(
       '--rate <bytes>',
-      'what a node sends, and what it takes, per second for moves, at most: 16MiB',
+      'the most that a node sends, and takes, per second for moves, such as 16MiB',
       bytes,
     )
     .option('--per-node <n>', 'moves that a node takes part in at a time', count(1, MOVES_PER_NODE_MAX))

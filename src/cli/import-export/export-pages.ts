@@ -5,7 +5,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { RingkeepClient, ScanRow } from '../../client/index.ts';
 import { NO_BYTES } from '../../common/bytes.ts';
-import { given } from '../shared/index.ts';
+import { given, invalid } from '../shared/index.ts';
 import { type Row, rowLine, valueLine } from './export-row.ts';
 
 /** Lines become bytes so many at a time: the pieces of text of a whole page would outlive a collection, and be copied by it. */
@@ -72,6 +72,10 @@ export async function* exportPieces(
   const lineOf = (row: ScanRow & Row): string => `${withKeys ? rowLine(row) : valueLine(row)}\n`;
   const pages = pagesFrom(client, keyspace, start, signal);
   let next = await pages.next();
+  if (next.done && withKeys && start.rows > 0)
+    throw invalid(
+      'all that was left to export is gone, and a backup needs its last row; without --resume the export begins anew',
+    );
   let ahead = pages.next();
   while (!next.done) {
     const { rows, place } = next.value;

@@ -8,7 +8,6 @@ import type { Command } from 'commander';
 import { countPartition } from '../../client/features/index.ts';
 import type { RingkeepClient } from '../../client/index.ts';
 import {
-  clusterStatus,
   EXIT,
   type KeyspaceFlags,
   note,
@@ -32,7 +31,10 @@ interface ExportFlags extends KeyspaceFlags {
 const TIMEOUT_MS = 60_000;
 
 /** Writes the pieces from a place on; resolves with whether it has come to their end. */
-type Sink = (pieces: (start: Place, signal?: AbortSignal) => AsyncGenerator<Piece>) => Promise<boolean>;
+type Sink = (
+  pieces: (start: Place, signal?: AbortSignal) => AsyncGenerator<Piece>,
+  cluster: string,
+) => Promise<boolean>;
 
 async function isSpecial(path: string): Promise<boolean> {
   try {
@@ -56,9 +58,8 @@ function showExport(client: RingkeepClient, keyspace: string, place: () => Place
 
 /** Ctrl-C leaves a file that `--resume` goes on with. */
 function fileSink(path: string, flags: ExportFlags): Sink {
-  return async (pieces) => {
+  return async (pieces, cluster) => {
     const { keyspace, withKeys } = flags;
-    const cluster = (await clusterStatus(flags)).topology?.clusterId ?? '';
     const identity: ExportIdentity = { cluster, keyspace, withKeys };
     const file = new ExportFile(path);
     await (flags.resume ? file.resume(identity) : file.begin());
@@ -107,7 +108,7 @@ async function runExport(path: string, flags: ExportFlags, command: Command): Pr
         place = piece.place;
       }
     }
-    const isWhole = await sink(pieces).finally(() => hide());
+    const isWhole = await sink(pieces, client.context.cluster.clusterId).finally(() => hide());
     const { rows } = place;
     const values = `${rows.toLocaleString('en')} values`;
     if (flags.json) note(JSON.stringify({ event: isWhole ? 'exported' : 'interrupted', rows }));

@@ -102,7 +102,10 @@ function clearKeys(prefix: string, flags: DeletionFlags, command: Command): Prom
   if (prefix === '' && !flags.all && !isAsked(flags))
     command.error('error: the prefix is missing or empty; to delete every key of the keyspace, add --all');
   return inKeyspace(flags, async (target, client) => {
-    const found = isAsked(flags) || showsProgress() ? await countKeys(target, prefix) : null;
+    let found: number | null = null;
+    if (isAsked(flags)) found = await countKeys(target, prefix);
+    // Only for the bar.
+    else if (showsProgress()) found = (await countKeys(target, prefix).catch(() => null)) || null;
     if (found && isAsked(flags)) {
       const which = prefix === '' ? ', all that there are,' : ` with the prefix ${JSON.stringify(prefix)}`;
       if (await isDeclined(`${counted(found)}${which}`, flags)) return EXIT.FAILED;

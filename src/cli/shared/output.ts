@@ -35,7 +35,9 @@ export interface ShownError {
 }
 
 const LINE_MS = 200;
+const ERASE = '\r\u001b[K';
 
+let isLineShown = false;
 let errorStatus: number = EXIT.FAILED;
 
 /** Says that status 1 is an answer of this process: from now on an operating error ends it with `UNANSWERED`, wherever it is met. */
@@ -73,16 +75,20 @@ export function table(rows: readonly (readonly string[])[]): string {
 
 /** Writes a line to stderr, for people; nothing depends on it. */
 export function note(text: string): void {
-  process.stderr.write(`${text}\n`);
+  process.stderr.write(`${isLineShown ? ERASE : ''}${text}\n`);
 }
 
 /** Redraws a line on stderr until the returned function is called; on a terminal only, so that logs of scripts stay readable. */
 export function showLine(text: () => string): () => void {
   if (!process.stderr.isTTY) return () => {};
-  const timer = setInterval(() => process.stderr.write(`\r\u001b[K${text()}`), LINE_MS);
+  // A line that wraps cannot be drawn over.
+  const draw = () => process.stderr.write(`${ERASE}${text().slice(0, (process.stderr.columns || 200) - 1)}`);
+  const timer = setInterval(draw, LINE_MS);
+  isLineShown = true;
   return () => {
     clearInterval(timer);
-    process.stderr.write('\r\u001b[K');
+    isLineShown = false;
+    process.stderr.write(ERASE);
   };
 }
 

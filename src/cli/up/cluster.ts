@@ -89,6 +89,8 @@ export class Cluster {
   #scaling: NodeJS.Timeout | undefined;
   #started = false;
   #url = '';
+  /** What the start waits for, for people. */
+  waitsFor = 'the router';
 
   constructor(layout: Layout, flags: ClusterFlags, reporter: ProcessReporter) {
     this.#layout = layout;
@@ -262,6 +264,7 @@ export class Cluster {
       const look = await this.#look();
       const { topology, missing, away } = look;
       const now = performance.now();
+      this.waitsFor = away.map(({ spec }) => spec.name).join(', ') || 'leaders';
       if (away.some(({ running, failure }) => running === null && failure === null)) startingAt = now;
       if (missing === null) {
         const waited = now > Math.min(until, unledAt + STRAGGLER_MS);

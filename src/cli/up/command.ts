@@ -15,6 +15,7 @@ import {
   EXIT,
   newClusterAckOption,
   type SetStatus,
+  showLine,
   surviveClosedOutput,
   withJson,
 } from '../shared/index.ts';
@@ -62,6 +63,15 @@ function withAdvice(error: unknown): unknown {
   return new RingkeepError(error.code, `${describe(error)}. ${advice}`, error.outcome, { cause: error });
 }
 
+/** Shows what a start waits for, once it has taken a second, until the returned function is called. */
+function showWaiting(cluster: Cluster): () => void {
+  const began = performance.now();
+  return showLine(() => {
+    const seconds = Math.floor((performance.now() - began) / 1_000);
+    return seconds === 0 ? '' : `waiting for ${cluster.waitsFor}, ${seconds} s`;
+  });
+}
+
 async function run(layout: Layout, flags: UpFlags): Promise<void> {
   const { port, json, logLevel, startTimeout, ack, handedOver = false } = flags;
   const report = new Report(layout, { json, background: handedOver });
@@ -79,7 +89,7 @@ async function run(layout: Layout, flags: UpFlags): Promise<void> {
   try {
     report.note(layout.existed ? `starting the cluster in ${shortPath(layout.directory)}` : 'starting');
     for (const text of layout.warnings) report.warn(text);
-    const started = await Promise.race([cluster.start(), told]);
+    const started = await Promise.race([cluster.start(), told]).finally(showWaiting(cluster));
     if (typeof started === 'object') {
       watchdog.started = true;
       await report.ready(started);

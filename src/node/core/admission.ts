@@ -324,6 +324,14 @@ export class OpenRequests {
     return true;
   }
 
+  /** How long the oldest one that is no watch has been open at `now`; null: there is none. */
+  oldestMs(now: number): number | null {
+    let oldest = Number.POSITIVE_INFINITY;
+    for (const requests of this.#connections.values())
+      for (const { cameAt } of requests.values()) oldest = Math.min(oldest, cameAt ?? oldest);
+    return oldest > now ? null : now - oldest;
+  }
+
   /** The open request with an id, if there is one. */
   find(connection: number, id: number): RequestHandle | undefined {
     return this.#connections.get(connection)?.get(id);

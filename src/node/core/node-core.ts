@@ -106,7 +106,9 @@ export class NodeCore implements Host {
     this.#shared = { scrubs, views, watches: new WatchLoad(), sharedReads: 0, keyCopyBytes: 0 };
     this.replicas = new ReplicaSet(this, this.#shared, options.boot * GENERATIONS_PER_BOOT);
     this.#checkpoints = new Checkpoints(this, this.replicas.byPartition);
-    this.transfers = new TransferBudget(options.snapshotBytesPerSecond, options.snapshotChunkBytes);
+    this.transfers = new TransferBudget(options.snapshotBytesPerSecond, options.snapshotChunkBytes, () =>
+      this.#requests.oldestMs(this.now),
+    );
     this.hot = new HotKeyFinder(options.boot);
     this.#saltPolicy = new SaltPolicy({
       options,

@@ -78,7 +78,7 @@ export interface WalListener {
   full(full: boolean): void;
   /** fsync or write failed for good: the process must exit. */
   failed(error: DiskError): void;
-  /** A segment that the start has not read is damaged: the next start finds out what that means. */
+  /** A segment has damage that the start has not seen: the next start finds out what that means. */
   damaged(problem: string): void;
 }
 

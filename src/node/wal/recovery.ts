@@ -236,7 +236,7 @@ function replaySummaries(
     const summary = summaries.get(listed.number);
     if (summary === undefined || listed.number < first) continue;
     const { bytes } = loadSegment(disk, directory, manifest.salt, listed);
-    const summarizer = new Summarizer(segmentSeed(manifest.salt, listed.number));
+    const summarizer = new Summarizer(segmentSeed(manifest.salt, listed.number), listed.baseLsn);
     if (bytes !== null) summarizer.take(bytes.subarray(SEGMENT_HEADER_BYTES));
     const again = summarizer.finish(manifest.segments[at + 1]!.baseLsn);
     if (again === null || !bytesEqual(again, summary)) return null;

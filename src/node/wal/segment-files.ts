@@ -9,7 +9,7 @@
  */
 import { type Disk, DiskError, type DiskFile } from '../../common/disk/disk.ts';
 import { assert } from '../../common/errors.ts';
-import { encodeManifest, MANIFEST_NAME } from './manifest.ts';
+import { encodeManifest, type ListedSegment, MANIFEST_NAME } from './manifest.ts';
 import { segmentSeed } from './record.ts';
 import type { SegmentState } from './recovery.ts';
 import { encodeSegmentHeader, SEGMENT_HEADER_BYTES, segmentName } from './segment.ts';
@@ -94,10 +94,10 @@ export class SegmentFiles {
   }
 
   /** The first segment after `number` that takes no more groups; null: there is none. */
-  finishedAfter(number: number): { readonly number: number; readonly nextBaseLsn: number } | null {
+  finishedAfter(number: number): (ListedSegment & { readonly nextBaseLsn: number }) | null {
     const at = this.#segments.findIndex((segment) => segment.number > number);
     const next = at < 0 ? undefined : this.#segments[at + 1];
-    return next === undefined ? null : { number: this.#segments[at]!.number, nextBaseLsn: next.baseLsn };
+    return next === undefined ? null : { ...this.#segments[at]!, nextBaseLsn: next.baseLsn };
   }
 
   /** Bytes in all segments. */

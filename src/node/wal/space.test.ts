@@ -41,16 +41,16 @@ describe('the reserve', () => {
     expect(head()).toEqual(first);
   });
 
-  test('keeps its first piece if the disk gets full while it is filled', () => {
+  test('keeps what it has if the disk gets full while it is filled', () => {
     const { disk, clock, reserve } = setUp(4 * MIB);
     reserve.begin();
     disk.limitFreeBytes(1.5 * MIB);
     const ends: unknown[] = [];
     reserve.restore((error) => ends.push(error?.code));
     clock.run(1000);
-    expect([ends, disk.readSync(PATH).length]).toEqual([['ENOSPC'], MIB]);
+    expect([ends, disk.readSync(PATH).length]).toEqual([['ENOSPC'], 2 * MIB]);
     disk.limitFreeBytes(0);
-    expect([reserve.free(), disk.freeBytesSync()]).toEqual([true, MIB]);
+    expect([reserve.free(), disk.freeBytesSync()]).toEqual([true, 2 * MIB]);
   });
 
   test('is not made whole behind the back of who has taken its space', () => {
@@ -66,7 +66,7 @@ describe('the reserve', () => {
   test('lets a node promise on a disk that is full right after its first start', () => {
     const machine = new Machine(1, { reserveBytes: 4 * MIB });
     const { wal } = machine.open();
-    expect(machine.disk.readSync(PATH).length).toBe(MIB);
+    expect(machine.disk.readSync(PATH).length).toBeLessThan(1.1 * MIB);
     machine.disk.limitFreeBytes(0);
     const lsn = wal.append({ type: 'meta', partition: 0, meta: meta('a', { promiseEpoch: 7 }) });
     wal.flush();
@@ -75,6 +75,18 @@ describe('the reserve', () => {
     machine.disk.limitFreeBytes(Number.POSITIVE_INFINITY);
     machine.clock.run(5_000);
     expect([machine.disk.readSync(PATH).length, machine.full]).toEqual([4 * MIB, false]);
+  });
+
+  test('keeps ahead of a log that grows at once, so that a start on a full disk can copy it', () => {
+    const machine = new Machine(1, { segmentBytes: 3 * MIB, reserveBytes: 4 * MIB });
+    machine.open().wal.append({ type: 'meta', partition: 0, meta: meta('a') });
+    for (let index = 1; index <= 20; index++) {
+      machine.entries(0, index, index, 1, 100_000);
+      machine.clock.run(2);
+    }
+    machine.disk.limitFreeBytes(0);
+    machine.crash('process');
+    expect(machine.open().replicas).toMatchObject([{ lastIndex: 20, damage: null }]);
   });
 
   test('gives the space of an old one that a full disk does not let it replace', () => {

@@ -21,7 +21,7 @@ export class SpaceReserve {
   #present: boolean;
   /** There is one of another length: until it is replaced, it gives what space it has. */
   #outdated: boolean;
-  /** What `begin` has made of it, while that is there. */
+  /** What there is of one that `begin` has begun. */
   #begunBytes = 0;
   #filling: DiskFile | null = null;
 
@@ -64,7 +64,7 @@ export class SpaceReserve {
     return this.#disk.freeBytesSync() >= wanted;
   }
 
-  /** Makes the reserve whole, in the background. ENOSPC leaves what `begin` has made, or none. */
+  /** Makes the reserve whole, in the background. ENOSPC leaves as much as there is of one that `begin` has begun, else none. */
   restore(done: (error: DiskError | null) => void): void {
     if (this.#present) return done(null);
     let file: DiskFile;
@@ -92,8 +92,11 @@ export class SpaceReserve {
       const end = Math.min(offset + PIECE_BYTES, this.#reserveBytes);
       file.write(offset, [randomBytes(end - offset)], (error) => {
         if (error !== null || this.#filling !== file) finish(error);
-        else if (end < this.#reserveBytes) writeFrom(end);
-        else file.sync(finish);
+        else if (end === this.#reserveBytes) file.sync(finish);
+        else {
+          if (this.#begunBytes > 0) this.#begunBytes = end;
+          writeFrom(end);
+        }
       });
     };
     writeFrom(this.#begunBytes);
@@ -105,13 +108,13 @@ export class SpaceReserve {
   }
 
   /**
-   * Before the WAL is used, makes as much of a missing reserve as promises need; `restore` makes the rest. False if there is no space
-   * for all of it. Throws DiskError for anything else.
+   * Before the WAL is used, makes as much of a missing reserve as promises need, and the copy of a last segment of `tailBytes`;
+   * `restore` makes the rest. False if there is no space for all of it. Throws DiskError for anything else.
    */
-  begin(): boolean {
+  begin(tailBytes = 0): boolean {
     if (this.#present) return true;
     if (!this.enough()) return false;
-    const bytes = Math.min(PIECE_BYTES, this.#reserveBytes);
+    const bytes = Math.min(PIECE_BYTES + tailBytes, this.#reserveBytes);
     try {
       this.#disk.replaceSync(this.#path, randomBytes(bytes));
     } catch (error) {
@@ -122,6 +125,11 @@ export class SpaceReserve {
     this.#outdated = !this.#present;
     this.#begunBytes = bytes;
     return true;
+  }
+
+  /** Whether what `begin` has made is about to be too little for the copy of a last segment of this size. */
+  isShortFor(tailBytes: number): boolean {
+    return !this.#present && this.#begunBytes > 0 && tailBytes > this.#begunBytes - (PIECE_BYTES * 3) / 4;
   }
 
   /** Ends a `restore` that is under way; the next start replaces what it leaves. */

@@ -154,6 +154,22 @@ describe('a start from summaries', () => {
     expect(summariesOf(machine)).not.toContain(summaryName(segment));
   });
 
+  test('tells of damage in a segment of this run when it reads it back, and not again after the next start', () => {
+    const machine = new Machine(1, { segmentBytes: 1_000, startMs: 50 });
+    machine.open().wal.append({ type: 'meta', partition: 1, meta: meta('a') });
+    machine.entries(1, 1, 6);
+    machine.clock.run(100);
+    const segment = harm(machine);
+    for (let index = 7; index <= 20; index++) {
+      machine.entries(1, index, index);
+      machine.clock.run(20);
+    }
+    machine.close();
+    machine.open();
+    machine.clock.run(1_000);
+    expect(machine.damage).toEqual([`${segmentName(segment)} fails its checksums`]);
+  });
+
   test('misses a segment that is gone, or cut short, though its summary is there', () => {
     for (const length of [null, 300]) {
       const machine = plain();

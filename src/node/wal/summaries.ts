@@ -15,6 +15,8 @@ import { Summarizer, summaryName } from './summary.ts';
 /** Read at a time, and the pause after it, ms: a millisecond of the event loop, and some 100 MiB a second. */
 const WINDOW_BYTES = 256 * 1024;
 const PAUSE_MS = 2;
+/** Closing summarizes only so many of the last segments: a stop has little time. */
+const CLOSING_SEGMENTS = 4;
 
 /** What the summaries need of their WAL. */
 export interface SummariesHost {
@@ -23,7 +25,7 @@ export interface SummariesHost {
   readonly files: SegmentFiles;
   schedule(delayMs: number, run: () => void): void;
   hasRoom(): boolean;
-  /** A segment is not what its summary says. */
+  /** A segment has damage that the start did not know of. */
   damaged(problem: string): void;
 }
 
@@ -33,6 +35,8 @@ export class Summaries {
   readonly #salt: Uint8Array;
   /** What the start has gone by without reading the segment, by its number. */
   readonly #unchecked: Map<number, Uint8Array>;
+  /** Damage in segments before this one may be what the start has dealt with. */
+  readonly #wholeFrom: number;
   /** Segments up to this one have had their turn. */
   #reached = 0;
   #isBusy = false;
@@ -42,10 +46,14 @@ export class Summaries {
   /** What goes on after the pause. */
   #paused: (() => void) | null = null;
 
-  constructor(host: SummariesHost, { salt, unchecked }: Pick<Recovered, 'salt' | 'unchecked'>) {
+  constructor(
+    host: SummariesHost,
+    { salt, unchecked, problems }: Pick<Recovered, 'salt' | 'unchecked' | 'problems'>,
+  ) {
     this.#host = host;
     this.#salt = salt;
     this.#unchecked = new Map(unchecked);
+    this.#wholeFrom = problems.length === 0 ? 0 : host.files.current.number;
   }
 
   /** Goes on with the segments that have not had their turn. */
@@ -53,10 +61,10 @@ export class Summaries {
     if (this.#isBusy || this.#isStopped) return;
     const segment = this.#host.files.finishedAfter(this.#reached);
     if (segment === null) return this.#closed?.();
-    const { number, nextBaseLsn } = segment;
+    const { number, baseLsn, nextBaseLsn } = segment;
     this.#reached = number;
     this.#isBusy = true;
-    const summarizer = new Summarizer(segmentSeed(this.#salt, number));
+    const summarizer = new Summarizer(segmentSeed(this.#salt, number), baseLsn);
     this.#read(number, summarizer, 0, (error) => {
       // A lack of descriptors says nothing about the segment, and neither does its end with the log's head.
       const tells = (error === null || error.code === 'EIO') && this.#host.files.firstNumber <= number;
@@ -65,7 +73,7 @@ export class Summaries {
     });
   }
 
-  /** Writes the summaries that are missing, without pauses. */
+  /** Writes the last summaries that are missing, without pauses. */
   close(done: () => void): void {
     this.#closed = done;
     if (this.#isBusy) this.#resume();
@@ -90,8 +98,10 @@ export class Summaries {
     done: (error: DiskError | null) => void,
   ): void {
     if (this.#isStopped) return;
-    // The next start goes by the summary again, and checks it then.
-    if (this.#closed !== null && this.#unchecked.has(number)) return this.#next();
+    // The next start goes by the summary again and checks it then, or reads the segment.
+    const canWait =
+      this.#unchecked.has(number) || number < this.#host.files.current.number - CLOSING_SEGMENTS;
+    if (this.#closed !== null && canWait) return this.#next();
     const length = Math.max(WINDOW_BYTES, bytesMin);
     this.#host.files.read(number, summarizer.offset, length, (error, bytes) => {
       if (this.#isStopped) return;
@@ -127,6 +137,8 @@ export class Summaries {
       diskError(error);
     }
     if (used !== undefined) this.#host.damaged(`${segmentName(number)} is not what its summary says`);
+    else if (summary === null && number >= this.#wholeFrom)
+      this.#host.damaged(`${segmentName(number)} fails its checksums`);
     this.#next();
   }
 

@@ -64,13 +64,14 @@ export class Summarizer {
   readonly #seed: number;
   /** The last record of each partition. */
   readonly #last = new Map<number, RecordHeader>();
-  #lastLsn = -1;
+  #lastLsn: number;
   #hasMark = false;
   #out: ByteView = byteView(new Uint8Array(4096));
   #end = HEAD_BYTES;
 
-  constructor(seed: number) {
+  constructor(seed: number, baseLsn: number) {
     this.#seed = seed;
+    this.#lastLsn = baseLsn - 1;
   }
 
   /** Takes the whole records at the beginning of `bytes`. Returns how many bytes the next one needs; 0: what comes is no good record. */

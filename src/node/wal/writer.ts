@@ -115,7 +115,7 @@ export class WalWriter implements Wal {
       { disk, directory, files: this.#files, schedule, hasRoom, damaged },
       recovered,
     );
-    if (!this.#space.begin()) schedule(0, () => this.#enterFull());
+    if (!this.#space.begin(this.#files.current.bytes)) schedule(0, () => this.#enterFull());
     schedule(options.startMs, () => {
       if (!this.#takesMore()) return;
       if (!this.#full) this.#restoreReserve();
@@ -326,6 +326,7 @@ export class WalWriter implements Wal {
   #next(): void {
     this.#cutHead();
     if (this.#full) this.#leaveFull();
+    else if (this.#space.isShortFor(this.#files.current.bytes)) this.#restoreReserve();
     if (this.#phase !== 'idle') return;
     if (!this.#building.empty) this.#start();
     else if (this.#closing !== null) this.#continueClosing();

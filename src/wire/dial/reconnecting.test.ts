@@ -27,6 +27,19 @@ function harness() {
 }
 
 describe('reconnecting', () => {
+  it('ends a pause when it is hurried, and never has two connections for that', () => {
+    const { handle, opened } = harness();
+    handle.hurry();
+    expect(opened).toHaveLength(1);
+    opened[0]!.signals.down();
+    handle.hurry();
+    vi.advanceTimersByTime(5_000);
+    expect([opened.length, handle.current]).toEqual([2, opened[1]]);
+    handle.stop();
+    handle.hurry();
+    expect(opened).toHaveLength(2);
+  });
+
   it('opens at once, and again after a pause that doubles up to the longest', () => {
     const { handle, opened } = harness();
     expect(opened).toHaveLength(1);

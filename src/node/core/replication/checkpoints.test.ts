@@ -7,6 +7,7 @@ function nodeWithWal(checkpointBytes: number) {
   const cuts: number[] = [];
   let bytes = 0;
   const host = {
+    now: 0,
     options: { checkpointBytes },
     store: (effect: StoreEffect) => {
       if (effect.kind === 'sync') effect.done(null);
@@ -19,7 +20,8 @@ function nodeWithWal(checkpointBytes: number) {
   );
   return {
     cuts,
-    grow(to: number): void {
+    grow(to: number, afterMs = 0): void {
+      host.now += afterMs;
       bytes = to;
       checkpoints.walSize(bytes, () => 1);
       // One tick hands the tables over, the next one finds them written.
@@ -30,6 +32,14 @@ function nodeWithWal(checkpointBytes: number) {
 }
 
 describe('checkpoints', () => {
+  it('come early when writes pause, unless little has been written', () => {
+    const node = nodeWithWal(64_000);
+    for (const bytes of [1_000, 3_000, 3_000, 3_000, 9_000, 20_000]) node.grow(bytes, 1_000);
+    expect(node.cuts).toEqual([]);
+    for (const bytes of [20_010, 20_020, 20_020]) node.grow(bytes, 1_000);
+    expect(node.cuts).toEqual([20_010]);
+  });
+
   it('come after the stated growth since what the last one left, however much it dropped', () => {
     const node = nodeWithWal(64);
     for (let round = 0; round < 5; round += 1) {

@@ -421,3 +421,24 @@ describe('a replica among others', () => {
     expect(b.sealReplies.slice(before)).toMatchObject([{ epoch: 2, accepted: true, lastIndex, lastEpoch }]);
   });
 });
+
+it('decides again what a crash has left in steps, each after the store has the one before', () => {
+  const bench = threeNodes();
+  for (let sequence = 1; sequence <= 20; sequence++) {
+    bench.put('a', { sequence }, Buffer.alloc(100_000));
+    bench.pump();
+  }
+  const node = bench.node('b');
+  node.restart();
+  node.replica.log.commitIndex = node.replica.log.lastIndex;
+  node.disk = false;
+  node.core.touch(0);
+  node.settle();
+  node.core.touch(0);
+  node.settle();
+  // The entry of the epoch, and three of 100 kB.
+  expect(node.replica.machine.decidedIndex).toBe(4);
+  node.disk = true;
+  node.settle();
+  expect(node.replica.machine.decidedIndex).toBe(21);
+});

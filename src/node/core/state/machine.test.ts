@@ -2,6 +2,7 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import { increment, key, MachineBench, put } from '../../../../test/support/fixtures/machine-bench.ts';
 import { NO_CONDITION } from './entry.ts';
 import { storeKey, TABLE_RESULTS, TABLE_VALUES } from './layout.ts';
+import { storedCheckpoint } from './recovery.ts';
 import type { WriteResult } from './result.ts';
 
 let bench: MachineBench;
@@ -225,4 +226,22 @@ describe('the state machine', () => {
     expect(bench.read('a')).toBe('EIO');
     expect(bench.damage).toHaveLength(1);
   });
+});
+
+it('stores the deduplication table between checkpoints, the less often the larger it is', () => {
+  const tables = (lowWaterOf: (index: number) => number): number => {
+    const bench = new MachineBench();
+    const indexes = new Set<number>();
+    for (let index = 1; index <= 90; index++) {
+      bench.append(put(`k${index}`, 'x'.repeat(2_000)), { lowWater: lowWaterOf(index) });
+      bench.advance();
+      bench.machine.flush();
+      bench.store();
+      indexes.add(bench.machine.checkpointIndex);
+    }
+    const store = { getSync: (row: Uint8Array) => bench.rows.get(Buffer.from(row).toString('latin1')) };
+    expect(storedCheckpoint(store, 1, 1)).toBe(bench.machine.checkpointIndex);
+    return indexes.size - 1;
+  };
+  expect([tables((index) => index), tables(() => 1)]).toEqual([9, 2]);
 });

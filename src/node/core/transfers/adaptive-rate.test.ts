@@ -72,6 +72,16 @@ it('gives way to clients who come during a move, down to the least, where it lea
   expect(limits.at(-1)).toBe(RATE);
 });
 
+it('does not take clients who get no answer at all for none', () => {
+  let now = 0;
+  const adaptive = new AdaptiveRate(LEAST, () => now);
+  for (let moved = 0; now < 2_000; now += 20) {
+    adaptive.tick(now, 0, RATE, moved);
+    moved += adaptive.limit / 50;
+    expect(adaptive.limit).toBeLessThanOrEqual(4 * LEAST);
+  }
+});
+
 it('never stands still, and has no least above the rate', () => {
   let tookMs = 1;
   const worseAndWorse = { tookMs: () => (tookMs *= 1.1) };

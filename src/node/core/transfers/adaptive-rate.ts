@@ -28,6 +28,7 @@ export const ALONE_MS = 1_000;
 /** The limit of one node. Times in ms, rates in bytes per second. */
 export class AdaptiveRate {
   readonly #least: number;
+  readonly #openMs: () => number | null;
   #rate = 0;
   #allowed: number;
   #since = 0;
@@ -36,12 +37,14 @@ export class AdaptiveRate {
   #ticks = 0;
   #took = 0;
   #answers = 0;
-  #answeredAt = 0;
+  #askedAt = 0;
   /** The mean time of clients without transfers; null: not seen yet. */
   #usualMs: number | null = null;
 
-  constructor(least: number) {
+  /** `openMs` tells how long the oldest request has been open; null: none is. */
+  constructor(least: number, openMs: () => number | null = () => null) {
     this.#least = least;
+    this.#openMs = openMs;
     this.#allowed = FIRST * least;
   }
 
@@ -64,10 +67,12 @@ export class AdaptiveRate {
     const elapsed = now - this.#since;
     if (elapsed < WINDOW_MS) return;
     const used = ((moved - this.#movedAt) * 1_000) / elapsed;
-    if (this.#answers > 0) {
-      this.#answeredAt = now;
-      this.#judge(used, this.#took / this.#answers + this.#late / this.#ticks);
-    } else if (now - this.#answeredAt >= ALONE_MS) this.#allowed = Number.POSITIVE_INFINITY;
+    // Where nobody is answered, clients may wait longest.
+    const tookMs = this.#answers > 0 ? this.#took / this.#answers : this.#openMs();
+    if (tookMs !== null) {
+      this.#askedAt = now;
+      this.#judge(used, tookMs + this.#late / this.#ticks);
+    } else if (now - this.#askedAt >= ALONE_MS) this.#allowed = Number.POSITIVE_INFINITY;
     else this.#grow(used);
     this.#since = now;
     this.#movedAt = moved;

@@ -1,12 +1,16 @@
 /**
  * How many bytes a node sends and takes to fill replicas: buckets that fill with time, and a queue before each. A transfer that makes up for
- * a replica that was lost is urgent, and has the node's own rate, or what moves may use where this is more; one that only moves a replica has the
+ * a replica that was lost is urgent, and has the node's own rate, or that of moves where this is larger; one that only moves a replica has the
  * cluster's, in each direction, less what gives way to clients (`AdaptiveRate`).
  * INVARIANT: a bucket never holds more than a quarter of a second's worth, or one chunk where that is more.
  * INVARIANT: transfers that wait are served in the order in which they began to: each gets its chunk before any gets its next one.
  */
 
-import type { PartitionRecord, Replica as ReplicaName } from '../../../common/topology.ts';
+import {
+  MOVE_SETTINGS,
+  type PartitionRecord,
+  type Replica as ReplicaName,
+} from '../../../common/topology.ts';
 import { AdaptiveRate } from './adaptive-rate.ts';
 
 /** Who has not asked again for so long, ms, does not wait any more; everybody asks at every tick. */
@@ -91,11 +95,11 @@ export class TransferBudget {
   readonly #outward: Bucket;
   readonly #inward: Bucket;
 
-  /** `chunk`: what is taken at a time, at most. */
-  constructor(urgentRate: number, chunk: number) {
+  /** `chunk`: what is taken at a time, at most. `openMs`: how long the oldest request of a client has been open; null: none is. */
+  constructor(urgentRate: number, chunk: number, openMs?: () => number | null) {
     this.#urgentRate = urgentRate;
     this.#chunk = chunk;
-    this.#adaptive = new AdaptiveRate(LEAST_CHUNKS * chunk);
+    this.#adaptive = new AdaptiveRate(LEAST_CHUNKS * chunk, openMs);
     this.#urgent = new Bucket(urgentRate, chunk);
     this.#outward = new Bucket(LEAST_CHUNKS * chunk, chunk);
     this.#inward = new Bucket(LEAST_CHUNKS * chunk, chunk);
@@ -111,7 +115,9 @@ export class TransferBudget {
     const sent = this.sentBytes + this.sentLogBytes;
     const received = this.receivedBytes + this.receivedLogBytes;
     this.#adaptive.tick(now, lateMs, moveRate, Math.max(sent, received));
-    this.#urgent.refill(now, Math.max(this.#urgentRate, this.moveLimit));
+    // The default is no rate that anybody has chosen for repairs.
+    const isSet = moveRate !== MOVE_SETTINGS.bytesPerSecond;
+    this.#urgent.refill(now, Math.max(this.#urgentRate, isSet ? moveRate : this.moveLimit));
     this.#outward.refill(now, this.moveLimit);
     this.#inward.refill(now, this.moveLimit);
   }

@@ -1,0 +1,90 @@
+/** What `ringkeep import` writes with: runs that it makes itself, and single puts where these are refused. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { Loader } from '../../src/client/features/index.ts';
+import { CODEC_TAGS, connect, type RingkeepClient, type RingkeepError } from '../../src/client/index.ts';
+import { RUN_PROTOCOL } from '../../src/common/limits.ts';
+import { silentLog } from '../../src/common/log.ts';
+import { startNode } from '../../src/node/node.ts';
+import { startRouter } from '../../src/router/index.ts';
+import { openCluster } from '../support/cluster.ts';
+
+const KEYS = Array.from({ length: 1_000 }, (_, at) => `k${at}`);
+
+/** Loads each key with what `textOf` gives; resolves with the code of each failure, by key. */
+async function load(client: RingkeepClient, textOf = (key: string) => key, ttlMs = 0): Promise<object> {
+  await client.ready();
+  const loader = new Loader(client.context);
+  const failures: Record<string, string> = {};
+  const put = (key: string) =>
+    new Promise<void>((resolve) => {
+      const value = Buffer.from(textOf(key));
+      loader.put(Buffer.from(key), { value, codec: CODEC_TAGS.string, ttlMs }, (error) => {
+        if (error !== undefined) failures[key] = (error as RingkeepError).code;
+        resolve();
+      });
+    });
+  await Promise.all(KEYS.map(put));
+  return failures;
+}
+
+/** The number of log entries that the keys were written by. */
+async function entries(client: RingkeepClient): Promise<number> {
+  const found = await Promise.all(KEYS.map((key) => client.getEntry(key)));
+  return new Set(found.map((entry) => `${entry!.partition} ${entry!.version}`)).size;
+}
+
+it('writes full runs and what is left, with their times to live', async () => {
+  const cluster = await openCluster({ partitions: 2 });
+  const client = cluster.connect();
+  expect(await load(client, undefined, 3_600_000)).toEqual({});
+  expect(await client.getMany(KEYS)).toEqual(KEYS);
+  expect(await entries(client)).toBeLessThanOrEqual(9);
+  expect((await client.getEntry('k7'))?.expiresAt).toBeGreaterThan(cluster.now());
+});
+
+async function oneNode(
+  node: { valueBytesMax?: number; protocolMax?: number },
+  router = {},
+): Promise<RingkeepClient> {
+  const directory = mkdtempSync(join(tmpdir(), 'ringkeep-loader-'));
+  onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
+  const common = { log: silentLog, listen: '127.0.0.1:0' };
+  const shape = { initialNodes: 1, partitions: 2, replicationFactor: 1 };
+  const started = await startRouter({
+    ...common,
+    ...shape,
+    ...router,
+    dataDirectory: join(directory, 'router'),
+  });
+  onTestFinished(() => started.kill());
+  const own = {
+    id: 'n1',
+    routers: [started.address],
+    walReserveBytes: 0,
+    dataDirectory: join(directory, 'n1'),
+  };
+  const running = await startNode({ ...common, ...own, ...node });
+  onTestFinished(() => running.kill());
+  const client = connect(started.url);
+  onTestFinished(() => client.destroy());
+  return client;
+}
+
+it('fails only the value that a run is refused for', async () => {
+  const client = await oneNode({ valueBytesMax: 100 });
+  expect(await load(client, (key) => (key === 'k500' ? 'x'.repeat(101) : key))).toEqual({
+    k500: 'VALUE_TOO_LARGE',
+  });
+  expect(await client.getMany(KEYS)).toEqual(KEYS.map((key) => (key === 'k500' ? undefined : key)));
+});
+
+it.each(['node', 'router'])('writes one by one where a %s knows no runs', async (which) => {
+  const old = { protocolMax: RUN_PROTOCOL - 1 };
+  const client = await (which === 'node' ? oneNode(old) : oneNode({}, old));
+  expect(await load(client)).toEqual({});
+  expect(await client.getMany(KEYS)).toEqual(KEYS);
+  expect(await entries(client)).toBe(KEYS.length);
+});

@@ -1,0 +1,93 @@
+/** Commands that take long: what a terminal shows of them, what Ctrl-C leaves, and `npm run bench:waits` as short as it can be. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import type { WaitsDocument } from '../../bench/waits/table.ts';
+import { PROGRAM } from '../../src/cli/up/child.ts';
+import { eventually, type OperatedCluster, sharedCluster } from '../support/cluster.ts';
+import { runProgram } from '../support/command.ts';
+import { ROOT } from '../support/user-project.ts';
+
+const KEYS = Array.from({ length: 600 }, (_, at) => `k${at}`);
+const root = mkdtempSync(join(tmpdir(), 'ringkeep-test-'));
+afterAll(() => rmSync(root, { recursive: true, force: true }));
+
+describe('on a slow cluster', () => {
+  let cluster: OperatedCluster;
+  let env: NodeJS.ProcessEnv;
+  let file: string;
+  beforeAll(async () => {
+    cluster = await sharedCluster({ nodes: 1, partitions: 12 });
+    env = { ...process.env, RINGKEEP_URL: cluster.url };
+    await cluster.connect().putMany(KEYS.map((key) => [key, { key }]));
+  });
+  afterAll(() => cluster.close());
+  beforeEach(async () => {
+    file = join(mkdtempSync(join(root, 'export-')), 'backup.jsonl');
+    await cluster.slow(cluster.nodes[0]!, 150);
+  });
+
+  /** Interrupts an export once it has written more than is there. */
+  async function interrupt(...flags: string[]): Promise<void> {
+    const size = () => statSync(`${file}.part`, { throwIfNoEntry: false })?.size ?? 0;
+    const before = size();
+    const child = spawn(process.execPath, [PROGRAM, 'export', file, '--with-keys', ...flags], { env });
+    const closed = once(child, 'close');
+    await eventually('the export has begun', (missing) => size() > before || missing('nothing is written'));
+    child.kill('SIGINT');
+    expect((await closed)[0]).toBe(130);
+    expect(existsSync(file)).toBe(false);
+  }
+
+  it('an export goes on after Ctrl-C, twice, and comes to the same file', async () => {
+    await interrupt();
+    await interrupt('--resume');
+    await cluster.heal();
+    const whole = (await cluster.run(['export', '--with-keys'])).stdout;
+    const { status, stderr } = await cluster.run(['export', file, '--with-keys', '--resume']);
+    expect([status, stderr]).toEqual([0, `exported 600 values to ${file}\n`]);
+    expect(readFileSync(file, 'utf8')).toBe(whole);
+    expect(readdirSync(join(file, '..'))).toEqual(['backup.jsonl']);
+  });
+
+  it('an export goes on only when it is told to, and only with what it has left', async () => {
+    await interrupt();
+    await cluster.heal();
+    const refusal = async (...flags: string[]) =>
+      (await cluster.run(['export', file, '--resume', ...flags])).stderr;
+    expect(await refusal()).toMatch(/differs in --with-keys; without --resume the export begins anew/);
+    expect(await refusal('--with-keys', '--keyspace', 'other')).toMatch(/differs in its keyspace/);
+    writeFileSync(`${file}.part`, 'X', { flag: 'r+' });
+    expect(await refusal('--with-keys')).toMatch(/is not what the interrupted export has left/);
+    writeFileSync(`${file}.ringkeep-export`, '{"format":1}');
+    expect(await refusal('--with-keys')).toMatch(/is damaged/);
+    expect(await cluster.run(['export', '--resume'])).toMatchObject({ status: 2 });
+    expect(await cluster.run(['export', file])).toMatchObject({ status: 0 });
+    expect(readFileSync(file, 'utf8').match(/^\{"key":"k\d+"\}$/gm)).toHaveLength(KEYS.length);
+    expect(readdirSync(join(file, '..'))).toEqual(['backup.jsonl']);
+  });
+
+  it.each([
+    ['export', 'records', () => ['export', file]],
+    ['scan --count', 'keys', () => ['scan', '--count']],
+  ])('%s shows rate and time left on a terminal, and nowhere else', async (_name, of, argsOf) => {
+    const asTerminal = ['--import', 'data:text/javascript,process.stderr.isTTY = true'];
+    const { stderr } = await runProgram(process.execPath, [...asTerminal, PROGRAM, ...argsOf()], { env });
+    expect(stderr).toMatch(new RegExp(String.raw`\[#+\.+\] \d+ %  \d+ ${of}, [\d,]+/s, \d+ s left`));
+    expect((await cluster.run(argsOf())).stderr).not.toMatch(/\r|%/);
+  });
+});
+
+it('bench:waits measures every wait, and leaves nothing behind', { timeout: 200_000 }, async () => {
+  const [data, output] = [join(root, 'data'), join(root, 'waits.json')];
+  const args = [join(ROOT, 'dist/bench/waits/main.js'), '--quick', '--data', data, '--output', output];
+  const { status, stdout, stderr } = await runProgram(process.execPath, args, { timeoutMs: 190_000 });
+  expect(status, stderr).toBe(0);
+  const { results } = JSON.parse(readFileSync(output, 'utf8')) as WaitsDocument;
+  expect(results.filter(({ figure }) => !(figure!.median > 0))).toEqual([]);
+  expect(stdout).toMatch(/scale from 4 nodes to 3 +s +\d/);
+  expect(readdirSync(data)).toEqual([]);
+});
