@@ -123,8 +123,27 @@ it('names what an acknowledged batch has written, if it cannot be decided again'
   expect(await db.get('count')).toBe(6);
 });
 
+it('loses nothing by a flipped bit in its log below the stored deduplication table', async () => {
+  const { db, node, values, run } = await setUp([]);
+  await db.put('in the log alone', 1);
+  await node.kill('SIGKILL');
+  expect(await flipBits(join(node.data, 'wal'), '.wal', values, [HIT])).toEqual([HIT]);
+  await node.start();
+  expect(await db.getMany([...values.keys(), 'in the log alone'])).toEqual([...values.values(), 1]);
+  expect(await run('damage')).toMatchObject({
+    status: 0,
+    stdout: expect.stringContaining('payload damaged'),
+  });
+});
+
 it('keeps what was written behind a flipped bit in an old part of its log', async () => {
   const { db, node, values, run } = await setUp([]);
+  // Too little for the deduplication table to be stored again.
+  values.set(HIT, makeValues().get(HIT)!);
+  await db.put(HIT, values.get(HIT));
+  await db.count();
+  await node.kill('SIGTERM');
+  await node.start();
   await db.put('in the log alone', 1);
   await node.kill('SIGKILL');
   expect(await flipBits(join(node.data, 'wal'), '.wal', values, [HIT])).toEqual([HIT]);

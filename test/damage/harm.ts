@@ -14,7 +14,7 @@ const FILES = {
   'list of tables': /^store\/(MANIFEST-\d+|CURRENT|CHECKED)$/,
   'other file of the store': /^store\/(\d+\.log|LOG)$/,
   'WAL segment': /\.wal$/,
-  'other file of the WAL': /^wal\/(MANIFEST|RESERVE)$/,
+  'other file of the WAL': /^wal\/(MANIFEST|RESERVE|\d+\.sum)$/,
   'FORMAT, TOPOLOGY': /^(FORMAT|FORMAT\.copy|TOPOLOGY)$/,
   lock: /^lock\/(MANIFEST-\d+|CURRENT)$/,
   'topology store': /^topology\/(MANIFEST-\d+|CURRENT|\d+\.ldb|\d+\.log)$/,

@@ -133,6 +133,8 @@ const flipWal = directoryFault(
   async ({ data }, { random }) => {
     const [file] = await filesOf(join(data, 'wal'), /\.wal$/);
     if (file === undefined) throw new RingkeepError('NOT_READY', 'there is no log');
+    // So that the start finds it: found seconds later, it could meet the next fault, and the two together take a quorum.
+    await rm(file.path.replace(/\.wal$/, '.sum'), { force: true });
     // In the older part: the last group cannot be told from a torn write (docs/GUARANTEES.md, G1), and files grow ahead.
     return flipBit(file.path, random.integer(Math.max(1, Math.floor(file.bytes / 8))));
   },
