@@ -10,6 +10,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { connect } from '../../src/client/index.ts';
 import { type CommandResult, runCommand, runProgram } from '../support/command.ts';
 import { eventually, ledBy, type ProcessCluster, startCluster } from '../support/processes.ts';
 
@@ -115,11 +116,11 @@ async function expectExported(cluster: ProcessCluster): Promise<void> {
 
 /** Resolves once a part of the catalogue is committed, in (0, 1). */
 async function untilCommitted(cluster: ProcessCluster, part: number): Promise<void> {
+  const client = connect(cluster.url);
   await eventually('a part of the import', async (missing) => {
-    const status = await cluster.status();
-    const entries = status.replicas.reduce((sum, { commitIndex }) => sum + commitIndex, 0);
-    return entries >= part * expected.size ? true : missing(`${entries} entries`);
-  });
+    const records = await client.keyspace('packages').count();
+    return records >= part * expected.size ? true : missing(`${records} records`);
+  }).finally(() => client.destroy());
 }
 
 describe('a package catalogue', () => {
@@ -138,7 +139,7 @@ describe('a package catalogue', () => {
     async () => {
       const cluster = await startCluster();
       const importing = importCatalogue(cluster);
-      await untilCommitted(cluster, 0.4);
+      await untilCommitted(cluster, 0.2);
       const topology = await cluster.topology();
       const [busiest] = [...cluster.nodes].sort(
         (a, b) => ledBy(topology, b.name).length - ledBy(topology, a.name).length,

@@ -24,7 +24,6 @@ import {
 import { encodeMark, encodeMeta } from './payloads.ts';
 import { NO_PARTITION, segmentSeed, TYPE_DROP, TYPE_MARK, TYPE_META } from './record.ts';
 import { type Placement, Replay } from './replay.ts';
-import { firstNeeded } from './rewrites.ts';
 import {
   decodeSegmentHeader,
   encodeSegmentHeader,
@@ -36,7 +35,7 @@ import {
 } from './segment.ts';
 import { isSummaryOf, SUMMARY_SUFFIX, Summarizer, summarizedPieces, summaryName } from './summary.ts';
 import { Tail } from './tail.ts';
-import type { PartitionLog } from './wal-index.ts';
+import { firstNeeded, type PartitionLog } from './wal-index.ts';
 
 /** File name of the space held back for metas. */
 export const RESERVE_NAME = 'RESERVE';

@@ -46,19 +46,6 @@ interface Run {
   readonly bytes: number;
 }
 
-/** Returns the first segment that holds an entry at or above its floor, or `segment` if that is before it. */
-export function firstNeeded(
-  logs: ReadonlyMap<number, PartitionLog>,
-  floors: ReadonlyMap<number, number>,
-  segment: number,
-): number {
-  let first = segment;
-  for (const [partition, floor] of floors) {
-    first = Math.min(first, logs.get(partition)?.segmentFrom(floor) ?? first);
-  }
-  return first;
-}
-
 function heldBack({ logs, floors, segment }: HeadRewrites): Held[] {
   const held: Held[] = [];
   for (const [partition, floor] of floors) {

@@ -308,3 +308,16 @@ export class PartitionLog {
     if (epoch !== undefined) epoch.index = Math.max(epoch.index, firstIndex - 1);
   }
 }
+
+/** Returns the first segment that holds an entry at or above its floor, or `segment` if that is before it. */
+export function firstNeeded(
+  logs: ReadonlyMap<number, PartitionLog>,
+  floors: ReadonlyMap<number, number>,
+  segment: number,
+): number {
+  let first = segment;
+  for (const [partition, floor] of floors) {
+    first = Math.min(first, logs.get(partition)?.segmentFrom(floor) ?? first);
+  }
+  return first;
+}

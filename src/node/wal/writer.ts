@@ -28,12 +28,12 @@ import {
   TYPE_TRUNCATE,
 } from './record.ts';
 import type { Recovered } from './recovery.ts';
-import { firstNeeded, rewriteHeld } from './rewrites.ts';
+import { rewriteHeld } from './rewrites.ts';
 import { SEGMENT_HEADER_BYTES } from './segment.ts';
 import { SegmentFiles, type SegmentSizes } from './segment-files.ts';
 import { SpaceReserve } from './space.ts';
 import { Summaries } from './summaries.ts';
-import { PartitionLog, type PendingEntry } from './wal-index.ts';
+import { firstNeeded, PartitionLog, type PendingEntry } from './wal-index.ts';
 
 /** Sizes in bytes, times in ms. */
 export interface WriterOptions extends SegmentSizes {
