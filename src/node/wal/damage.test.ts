@@ -28,9 +28,9 @@ const PROMISES: Readonly<Record<number, number>> = { 1: 7, 2: 9, 3: 0 };
 const SEGMENT_BYTES = 1400;
 const PAYLOAD_BYTES = 16;
 
-/** A closed log: three partitions of five entries each, promises and a truncation, over two segments. */
+/** A log that ends with a mark: three partitions of five entries each, promises and a truncation, over two segments. */
 function build(): { files: Map<string, Uint8Array>; segments: string[] } {
-  const machine = new Machine(1, { segmentBytes: SEGMENT_BYTES, reserveBytes: 0 });
+  const machine = new Machine(1, { segmentBytes: SEGMENT_BYTES, reserveBytes: 0, aheadBytes: 0 });
   machine.open();
   for (const partition of PARTITIONS)
     machine.wal.append({ type: 'meta', partition, meta: meta(`r${partition}`) });
@@ -50,7 +50,10 @@ function build(): { files: Map<string, Uint8Array>; segments: string[] } {
     machine.settle(lsn);
   }
   machine.wal.append({ type: 'meta', partition: 2, meta: meta('r2', { promiseEpoch: 9 }) });
-  machine.close();
+  machine.wal.flush();
+  // Closing would begin a third segment, and leave the last one without entries.
+  machine.clock.run(100);
+  machine.crash('process');
   return filesOf(machine);
 }
 
@@ -129,6 +132,20 @@ describe('damage', { timeout: 240_000 }, () => {
     const total = segments.reduce((sum, name) => sum + (files.get(name)?.length ?? 0), 0);
     expect(total).toBeLessThanOrEqual(8192);
     expect(judge(machineWith(files))).toEqual({ whole: PARTITIONS, damaged: [], absent: [] });
+  });
+
+  test('a flipped bit in any byte behind a summary comes to the same verdict, one start later', () => {
+    const name = segments[0]!;
+    const bytes = files.get(name)!;
+    for (let at = 0; at < bytes.length; at++) {
+      const harmed = new Map(files).set(name, flipped(bytes, 8 * at + (at % 8)));
+      const machine = machineWith(harmed);
+      machine.checkpointOf = () => LAST;
+      expect(machine.open().summarized).toBe(1);
+      machine.clock.run(10_000);
+      machine.crash('process');
+      expect(judge(machine), `byte ${at}`).toEqual(judge(machineWith(harmed)));
+    }
   });
 
   test.each(segments)(
