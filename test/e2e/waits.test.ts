@@ -6,9 +6,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { WaitsDocument } from '../../bench/waits/table.ts';
+import type { ShownStatus } from '../../src/cli/admin/status.ts';
 import { PROGRAM } from '../../src/cli/up/child.ts';
+import { readRunning, wantNodes } from '../../src/cli/up/layout.ts';
 import { eventually, type OperatedCluster, sharedCluster } from '../support/cluster.ts';
 import { runProgram } from '../support/command.ts';
+import { cleanUpAfterEach, startUp } from '../support/up-cluster.ts';
 import { ROOT } from '../support/user-project.ts';
 
 const KEYS = Array.from({ length: 600 }, (_, at) => `k${at}`);
@@ -78,6 +81,21 @@ describe('on a slow cluster', () => {
     const { stderr } = await runProgram(process.execPath, [...asTerminal, PROGRAM, ...argsOf()], { env });
     expect(stderr).toMatch(new RegExp(String.raw`\[#+\.+\] \d+ %  \d+ ${of}, [\d,]+/s, \d+ s left`));
     expect((await cluster.run(argsOf())).stderr).not.toMatch(/\r|%/);
+  });
+});
+
+describe('scale', () => {
+  cleanUpAfterEach();
+
+  it('forgets a node that an interrupted one has ended and not forgotten', async () => {
+    const up = await startUp(['--ephemeral', '--port', '0', '--nodes', '2', '--replication-factor', '1']);
+    const nodes = async () => (JSON.parse((await up.run(['status', '--json'])).stdout) as ShownStatus).nodes;
+    expect(await up.run(['drain', 'n2'])).toMatchObject({ status: 0 });
+    wantNodes(up.ready.data, 1);
+    await eventually('n2 has ended', async (missing) => !(await nodes())[1]!.alive || missing('it runs'));
+    await eventually('up has noted it', (missing) => readRunning(up.ready.data).nodes === 1 || missing('no'));
+    expect(await up.run(['scale', '--nodes', '1', '--data', up.ready.data])).toMatchObject({ status: 0 });
+    expect(await nodes()).toMatchObject([{ id: 'n1' }]);
   });
 });
 
