@@ -40,6 +40,7 @@ const DIRECTIONS = {
     codecs: ['protocol'],
     dial: ['codecs', 'protocol'],
     server: ['dial', 'codecs', 'protocol'],
+    etcd: ['dial'],
   },
 
   'src/node/core': {
@@ -64,6 +65,7 @@ const DIRECTIONS = {
     controller: [],
     store: ['controller'],
     shell: ['store', 'controller'],
+    seat: ['shell', 'store', 'controller'],
   },
 
   'src/router/controller': {
@@ -91,9 +93,9 @@ const DIRECTIONS = {
 export const PURE = [
   '^src/(node/core|router/controller|wire/protocol)/',
   '^src/node/(wal|store)/contract\\.ts$',
-  '^src/router/(proxy/routing|store/topology-store)\\.ts$',
+  '^src/router/(proxy/routing|seat/candidacy|store/topology-store)\\.ts$',
   '^src/client/engine/(retry-policy|dedup|cluster-view|routes)\\.ts$',
-  '^src/common/(bytes|crc32c|damage|disk/disk|errors|format|hash|history|limits|native-hash|random|replica-choice|replica-id|text|topology)\\.ts$',
+  '^src/common/(bytes|crc32c|damage|disk/disk|errors|format|hash|history|limits|native-hash|random|replica-choice|replica-id|text|topology|topology-cache)\\.ts$',
   '^(lab/report|bench/workload|bench/report)/',
   '^lab/check/(model|interpret|plan|search|brute-force|minimize|key-check|describe|timeline|watch-check)\\.ts$',
   '^lab/chaos/(plan|figures|breaches|verdict|summary|text|cluster/health)\\.ts$',

@@ -30,7 +30,7 @@ const ROOTS = {
  * Rare parts, left to protobufjs but for the client's half of the handshake: so a call that goes well never loads that library,
  * which would be a good part of a short command's time.
  */
-const RARE = { Hello: 'serialize', Welcome: 'deserialize', Failure: null };
+const RARE = { Hello: 'serialize', Welcome: 'deserialize', Failure: null, RouterRecord: null };
 
 /** Lists that share MESSAGE_ITEMS_MAX over a whole message; items of a batch that a later one replaces count too. */
 const COUNTED = [
@@ -108,7 +108,7 @@ const isEnum = (field) => field.resolvedType?.values !== undefined;
 const isPacked = (field) => field.repeated && SCALARS[field.type]?.method === 'uint';
 const isNumber = (field) => !field.repeated && !isMessage(field) && !SCALARS[field.type]?.element;
 const looksBack = (type) => type.fieldsArray.some((field) => LIKELY[pathOf(field)]?.startsWith('before'));
-const typeName = (name) => (name === 'Replica' ? name : `wire.${name}`);
+const typeName = (name) => (['Replica', 'RouterRecord'].includes(name) ? name : `wire.${name}`);
 const block = (statements) => (statements.length === 1 ? statements[0] : `{ ${statements.join(' ')} }`);
 
 /** Stops at what would be compiled wrongly. */
@@ -143,7 +143,7 @@ function writeField(field) {
   if (isPacked(field)) return `writer.packed(${id}, ${member});`;
   const value = repeated ? 'item' : member;
   const ifThere = isMessage(field) || isOptional(field) ? `if (${member}) ` : '';
-  const head = repeated ? `for (const item of ${member}) ` : ifThere;
+  const head = repeated ? `for (const item of ${member}${isOptional(field) ? ' ?? []' : ''}) ` : ifThere;
   if (isEnum(field)) return `${head}writer.uint(${id}, ${type}.indexOf(${value}));`;
   if (type in RARE) return `${head}writer.element(${id}, ${lowerFirst(type)}Codec.serialize(${value}));`;
   if (!isMessage(field))
@@ -234,7 +234,7 @@ export function codecsOf(schema) {
   const roots = Object.keys(ROOTS).map((name) => schema.get(name));
   reachedFrom(roots).forEach(check);
   const rare = Object.entries(RARE).map(([name, side]) => {
-    const library = `libraryCodec<wire.${name}>('${name}')`;
+    const library = `libraryCodec<${typeName(name)}>('${name}')`;
     const head = `export const ${lowerFirst(name)}Codec =`;
     if (side === null) return `${head} ${library};`;
     return [
@@ -248,7 +248,7 @@ export function codecsOf(schema) {
  * stays undefined if none is that this version knows: who validates a request refuses it, and a replica ignores such a message.
  */
 import { ${[...new Set(Object.values(ITEMS_MAX))].join(', ')} } from '../../common/limits.ts';
-import type { Replica } from '../../common/topology.ts';
+import type { Replica, RouterRecord } from '../../common/topology.ts';
 import type * as wire from '../protocol/index.ts';
 import { sizeOfPeerMessage, sizeOfReply, sizeOfRequest } from '../protocol/index.ts';
 import { libraryCodec } from './library-codec.ts';

@@ -10,9 +10,14 @@ export const NARROWED = {
   'Failure.outcome': 'Outcome',
   'Receipt.durability': "'leader' | 'quorum' | 'all'",
   'ReplicaReport.state': 'ReplicaState',
+  'MoveTopologyReply.state': "'possible' | 'moved' | 'there'",
 };
 /** Fields that a sender may leave out, beside the members of oneofs. */
 const OPTIONAL = {
+  Hello: ['router'],
+  Welcome: ['term', 'standby'],
+  ServerMessage: ['routers'],
+  ControllerMessage: ['routers'],
   Request: ['condition', 'idempotencyKey', 'sharedReads', 'saltIn', 'saltSet', 'beside'],
   IncrementOperation: ['unread'],
   BatchOperation: ['run'],
@@ -29,7 +34,7 @@ const OPTIONAL = {
   AppendReply: ['readsStale'],
 };
 /** Lists that their sender keeps, and nobody changes: those of these types, and those in these messages. */
-const READONLY_OF = ['Replica', 'string'];
+const READONLY_OF = ['Replica', 'RouterRecord', 'string'];
 const READONLY_IN = [
   'Heartbeat',
   'HotReply',

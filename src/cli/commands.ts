@@ -42,6 +42,7 @@ export const COMMANDS: readonly CommandRow[] = [
   quick('rebalance', async () => (await import('./admin/moves.ts')).addRebalanceCommand),
   quick('drain', async () => (await import('./admin/members.ts')).addDrainCommand),
   quick('forget', async () => (await import('./admin/members.ts')).addForgetCommand),
+  quick('topology', async () => (await import('./admin/topology.ts')).addTopologyCommand),
   quick('hot', async () => (await import('./admin/hot.ts')).addHotCommand),
   quick('salt unsalt', async () => (await import('./admin/salt.ts')).addSaltCommands),
   quick('scrub', async () => (await import('./admin/scrub.ts')).addScrubCommand),

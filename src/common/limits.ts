@@ -251,6 +251,12 @@ export const SNAPSHOT_BYTES_PER_SECOND = 64 * 1024 * 1024;
 /** Failure detector: phi threshold and the shortest silence that can count, against event-loop stalls. */
 export const PHI_THRESHOLD = 8;
 export const SUSPECT_FLOOR_MS = 700;
+/** A controller that has just begun waits so long for a node that it has not heard of. */
+export const FIRST_CONTACT_MS = 3_000;
+/** A node obeys no other topology store for so long after it has lost its controller: a router that is started again is back by then. */
+export const FOLLOW_MS = 3_000;
+/** The controller's lease in etcd, s: the shortest that etcd grants with its default election timeout. */
+export const CONTROLLER_LEASE_SECONDS = 2;
 /** After a quorum has answered a Seal, how long the others are waited for (G3's grace). */
 export const SEAL_GRACE_MS = 150;
 

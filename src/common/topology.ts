@@ -68,6 +68,27 @@ export function noteNode(nodes: Map<string, NodeRecord>, node: NodeRecord): void
   else nodes.set(node.id, node);
 }
 
+/** A router, as long as it runs. Not stored: the controller tells who is there. */
+export interface RouterRecord {
+  readonly id: string;
+  /** HOST:PORT for nodes and other routers. */
+  readonly address: string;
+  /** HOST:PORT for clients. */
+  readonly clientAddress: string;
+  readonly zone: string;
+  readonly pid: number;
+  readonly controller: boolean;
+  /** Where it has the topology from, as `--topology` says it. */
+  readonly store: string;
+  /** The highest protocol version that it speaks. */
+  readonly protocol: number;
+}
+
+/** Whether a router keeps the topology in etcd, and so may become the controller. */
+export function usesEtcd({ store }: Pick<RouterRecord, 'store'>): boolean {
+  return store.startsWith('etcd');
+}
+
 /** How replicas are moved: part of the cluster's configuration, changeable at any time. */
 export interface MoveSettings {
   /** What a node sends, and what it takes, for copies of replicas at most. */
@@ -78,6 +99,8 @@ export interface MoveSettings {
   readonly lostAfterSeconds: number;
   /** Whether moves begin by themselves once nodes have come, leave or are lost. */
   readonly automatic: boolean;
+  /** Partitions are led from this zone wherever a voter is there; absent or empty: from anywhere. */
+  readonly leaderZone?: string;
 }
 
 /** What holds where nobody has set anything. */
@@ -128,6 +151,8 @@ export interface Topology {
   readonly acks?: AckDefaults | null;
   /** None: in a change, as before; in a full topology, `MOVE_SETTINGS`. */
   readonly moves?: MoveSettings | null;
+  /** All of them. None: in a change, as before; in a full topology, there is only one. */
+  readonly routers?: readonly RouterRecord[];
 }
 
 /** Returns the number of replicas that make a quorum of `voters` voters. */

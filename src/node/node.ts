@@ -273,7 +273,7 @@ class NodeShell {
         replica.rowsBytes = bytes;
       },
     );
-    this.#controllers = new ControllerLinks(this.options.routers, this.log, {
+    this.#controllers = new ControllerLinks(this.options, this.log, {
       hello: () => this.#hello(''),
       opening: () => ({
         register: {
@@ -294,6 +294,7 @@ class NodeShell {
       message: (message) => this.#controllerMessage(message),
       refused: (error) => this.#refused(error),
     });
+    this.#controllers.learn(topology?.routers ?? []);
     this.#runner.startTicks((isResting) => {
       this.#controllers?.tick(isResting);
       return !this.#isPaused;
@@ -426,7 +427,9 @@ class NodeShell {
     this.#peers.follow(change.nodes);
     this.#watchers.push(change);
     const full = this.#runner.core.topology();
-    if (full !== null) this.#topologyFile.save(full);
+    if (full === null) return;
+    this.#controllers?.learn(full.routers ?? []);
+    this.#topologyFile.save(full);
   }
 
   #checkSpace(): void {

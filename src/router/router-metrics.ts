@@ -13,6 +13,8 @@ export interface RouterSources {
   readonly proxy: () => ProxyStats;
   readonly requests: RequestCounters;
   readonly controller: () => ControllerStatus;
+  readonly isController: () => boolean;
+  readonly reachesStore: () => boolean;
   readonly counts: () => ControllerCounts;
   readonly moves: () => PlanStatus | null;
   readonly server: () => ServerStats;
@@ -107,6 +109,10 @@ function defineController(registry: Registry, sources: RouterSources, node: (id:
     'replicas_stuck',
     'Replicas that should move and have nowhere to go.',
     () => sources.moves()?.stuck.length ?? 0,
+  );
+  single('is_controller', '1 while this router is the controller.', () => Number(sources.isController()));
+  single('store_reached', '1 while it reaches etcd, or the router that it follows.', () =>
+    Number(sources.reachesStore()),
   );
   single('formed', '1 once the cluster exists.', () => (controller().mode === 'active' ? 1 : 0));
 }

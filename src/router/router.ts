@@ -1,32 +1,28 @@
 /**
- * The router process: puts the topology store, the controller, the proxy and the services together, and takes them
- * apart again in order. Signals and exit codes are the command's.
+ * The router process: puts its seat, the controller, the proxy and the services together, and takes them apart again in order. Signals
+ * and exit codes are the command's.
  * INVARIANT: one process per data directory (the store's lock), so one controller per embedded store.
- * INVARIANT: no port is open before the store has been read; a store that cannot be read stops the start.
- * An empty data directory beside nodes that hold data is rebuilt from them by the controller, never formed anew.
+ * INVARIANT: no port is open before an embedded store has been read; one that cannot be read stops the start.
+ * An empty store beside nodes that hold data is rebuilt from them by the controller, never formed anew.
  */
 
 import { randomInt } from 'node:crypto';
-import { join } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
 import { systemClock } from '../common/clock.ts';
-import { makeDataDirectory, NodeDisk } from '../common/disk/node-disk.ts';
-import { FailStop, RingkeepError } from '../common/errors.ts';
+import { RingkeepError } from '../common/errors.ts';
 import * as limits from '../common/limits.ts';
-import { createLog, type Log, type LogLevel } from '../common/log.ts';
+import { createLog, type Log } from '../common/log.ts';
 import { onPulse } from '../common/pulse.ts';
 import { createRandom } from '../common/random.ts';
-import { ACK_DEFAULTS, type AckLevel, type NodeRecord, type Topology } from '../common/topology.ts';
-import { checkOwnAddresses, grpcConnector, parseAddress } from '../wire/dial/index.ts';
+import { ACK_DEFAULTS, type NodeRecord, type RouterRecord, type Topology } from '../common/topology.ts';
+import { grpcConnector, isWildcard, parseAddress } from '../wire/dial/index.ts';
 import {
-  type AdminHandler,
-  type Connector,
+  describe,
   type Hello,
   type HotReply,
   hotFigures,
   hotJson,
   makeHello,
-  type Services,
-  type StatusReply,
 } from '../wire/protocol/index.ts';
 import {
   createHttpServer,
@@ -35,73 +31,22 @@ import {
   type HttpServer,
   type WireServer,
 } from '../wire/server/index.ts';
-import {
-  type BootstrapOptions,
-  Controller,
-  type ControllerOptions,
-  type ControllerStatus,
-} from './controller/index.ts';
-import { type ProxyLimits, type ProxyStats, RequestProxy } from './proxy/index.ts';
+import { Controller, type ControllerStatus } from './controller/index.ts';
+import { RequestProxy } from './proxy/index.ts';
+import { routerAdmin } from './router-admin.ts';
 import { createRouterMetrics } from './router-metrics.ts';
+import { type RouterOptions, type RouterSettings, settingsOf } from './router-options.ts';
+import { formatPlace, Seat } from './seat/index.ts';
 import {
   AddressChecks,
-  type AddressTrouble,
   askHot,
   ClusterScrubs,
-  ControllerShell,
-  type NodeProtocol,
+  ControlDesk,
+  KnownTopology,
+  routersChange,
+  TopologyFeed,
   TopologyWatchers,
 } from './shell/index.ts';
-import {
-  type EmbeddedTopologyStore,
-  type EmbeddedTopologyStoreOptions,
-  isDamage,
-  openEmbeddedTopologyStore,
-  volatileTopologyStore,
-} from './store/index.ts';
-
-/** How a router is started. Addresses are HOST:PORT; port 0 takes a free one. */
-export interface RouterOptions {
-  /** Default: `router`. */
-  readonly id?: string;
-  readonly dataDirectory: string;
-  /** Default: 127.0.0.1:7400. */
-  readonly listen?: string;
-  /** Address that clients are told in `url`; default: the bound one. */
-  readonly advertiseClient?: string;
-  /** Allows addresses that other machines can reach. */
-  readonly insecure?: boolean;
-  /** A new cluster is formed once this many nodes are here; default: the replication factor. */
-  readonly initialNodes?: number;
-  /** Of a new cluster; an existing one keeps its own. */
-  readonly partitions?: number;
-  readonly replicationFactor?: number;
-  /** At which level writes are acknowledged that name none, in a new cluster; default: ACK_QUORUM. */
-  readonly ack?: AckLevel;
-  /** Where metrics and health are served; absent: nowhere. */
-  readonly httpListen?: string;
-  /** Address under which this process reaches a node, by node id. */
-  readonly peers?: ReadonlyMap<string, string>;
-  /** The highest protocol version to speak, for rolling upgrades; default: PROTOCOL_MAX. */
-  readonly protocolMax?: number;
-  readonly logLevel?: LogLevel;
-  readonly log?: Log;
-  /** Times of the controller, for tests and experiments. */
-  readonly controller?: Partial<Omit<ControllerOptions, 'bootstrap'>>;
-  readonly limits?: Partial<ProxyLimits>;
-  readonly surroundings?: RouterSurroundings;
-}
-
-/** What a router inside a test is given in the place of its machine. */
-export interface RouterSurroundings {
-  readonly seed: number;
-  /** Nothing is written to `dataDirectory`. */
-  readonly inMemory: boolean;
-  /** Puts a network in front of what it answers. */
-  intercept(services: Services): Services;
-  /** Told the whole topology, then each change. */
-  onTopology(change: Topology): void;
-}
 
 /** A running router. */
 export interface RunningRouter {
@@ -121,61 +66,22 @@ export interface RunningRouter {
   readonly failed: Promise<Error>;
 }
 
-/** `StatusReply.json` of a router. */
-export interface RouterFigures {
-  readonly id: string;
-  readonly pid: number;
-  readonly mode: ControllerStatus['mode'];
-  /** What the controller waits for; empty when it waits for nothing. */
-  readonly waitingFor: string;
-  /** Partitions that are not served, and why. */
-  readonly unavailable: readonly { partition: number; phase: string; reason: string }[];
-  readonly nodes: ControllerStatus['nodes'];
-  /** The highest protocol version that this process speaks, and those that nodes have said they do. */
-  readonly protocol: number;
-  readonly protocols: readonly NodeProtocol[];
-  /** Nodes that are not where they say. */
-  readonly addressTroubles: readonly AddressTrouble[];
-  readonly proxy: ProxyStats;
-  readonly watchers: number;
-}
-
-const LISTEN_DEFAULT = '127.0.0.1:7400';
-const STORE_CLOSE_MS = 2_000;
 /** A node tells at once how a scrub stands, and what it is asked for. */
 const ADMIN_ASK_MS = 3_000;
 
-function bootstrapOf(options: RouterOptions): BootstrapOptions {
-  const replicationFactor = options.replicationFactor ?? limits.REPLICATION_FACTOR_DEFAULT;
-  const initialNodes = options.initialNodes ?? replicationFactor;
-  const partitions = options.partitions ?? limits.PARTITIONS_DEFAULT;
-  const check = (name: string, value: number, max: number): void => {
-    if (Number.isInteger(value) && value >= 1 && value <= max) return;
-    throw new RingkeepError(
-      'INVALID_ARGUMENT',
-      `${name} must be a whole number from 1 to ${max}, not ${value}`,
-    );
-  };
-  check('partitions', partitions, limits.PARTITIONS_MAX);
-  check('replicationFactor', replicationFactor, limits.REPLICATION_FACTOR_MAX);
-  check('initialNodes', initialNodes, Number.MAX_SAFE_INTEGER);
-  if (replicationFactor > initialNodes) {
-    const text = `${replicationFactor} voters per partition need ${replicationFactor} nodes, not ${initialNodes}`;
-    throw new RingkeepError('INVALID_ARGUMENT', `${text}; set initialNodes or replicationFactor`);
-  }
-  const { ack = ACK_DEFAULTS.cluster } = options;
-  return { initialNodes, partitions, replicationFactor, ack };
+/** Nobody is ever told a wildcard. */
+function tellable(address: string | undefined): string {
+  return address === undefined || isWildcard(parseAddress(address).host) ? '' : address;
 }
 
 class Router {
   readonly #options: RouterOptions;
-  readonly #id: string;
-  readonly #protocolMax: number;
-  readonly #bootstrap: BootstrapOptions;
-  readonly #connector: Connector = grpcConnector;
+  readonly #settings: RouterSettings;
   readonly #log: Log;
-  readonly #store: EmbeddedTopologyStore;
-  readonly #shell: ControllerShell;
+  readonly #known = new KnownTopology();
+  readonly #desk: ControlDesk;
+  readonly #seat: Seat;
+  readonly #feed: TopologyFeed;
   readonly #proxy: RequestProxy;
   readonly #watchers: TopologyWatchers;
   readonly #scrubs: ClusterScrubs;
@@ -185,50 +91,68 @@ class Router {
   #server: WireServer | undefined;
   #http: HttpServer | undefined;
   #stopTicks: (() => void) | undefined;
-  #topology: Topology | null = null;
+  /** As of the last look at the seat. */
+  #was = { controller: false, store: '' };
+  #isOver = false;
   #stopping: Promise<void> | undefined;
 
-  constructor(options: RouterOptions, bootstrap: BootstrapOptions, store: EmbeddedTopologyStore, log: Log) {
+  constructor(options: RouterOptions, settings: RouterSettings, log: Log) {
     this.#options = options;
-    this.#id = options.id ?? 'router';
-    const { protocolMax = limits.PROTOCOL_MAX } = options;
-    this.#protocolMax = protocolMax;
-    this.#bootstrap = bootstrap;
-    this.#store = store;
+    this.#settings = settings;
     this.#log = log;
     this.#failed = new Promise((resolve) => {
       this.#fail = resolve;
     });
-    const random = createRandom(options.surroundings?.seed ?? randomInt(2 ** 47));
-    const controller = new Controller({ random, bootstrap, options: options.controller ?? {} });
-    this.#watchers = new TopologyWatchers(() => this.#shell.topology());
+    const { protocolMax } = settings;
     const addressOf = (node: Pick<NodeRecord, 'id' | 'address'>): string => this.#addressOf(node);
-    const connector = this.#connector;
+    const unavailable = () => this.#desk.shell?.unavailable() ?? new Map<number, string>();
+    const connector = grpcConnector;
+    this.#watchers = new TopologyWatchers(
+      () => this.#topology(),
+      () => this.#followSeat(),
+    );
     this.#addresses = new AddressChecks({ connector, addressOf, log, clock: systemClock, protocolMax });
     this.#proxy = new RequestProxy({
-      connector,
-      addressOf,
-      unavailable: () => this.#shell.unavailable(),
-      waitingFor: () => this.#shell.status().waitingFor,
-      log,
-      protocolMax,
+      ...{ connector, addressOf, unavailable, log, protocolMax },
+      waitingFor: () => this.#controllerStatus().waitingFor,
       limits: options.limits ?? {},
     });
     this.#scrubs = new ClusterScrubs({
-      topology: () => this.#shell.topology(),
-      unavailable: () => this.#shell.unavailable(),
-      ask: (node, order) =>
-        this.#connector.scrub(this.#addressOf(node), this.#helloTo(node), order, ADMIN_ASK_MS),
+      topology: () => this.#topology(),
+      unavailable,
+      ask: (node, order) => connector.scrub(addressOf(node), this.#hello(node.id), order, ADMIN_ASK_MS),
     });
-    this.#shell = new ControllerShell({
-      controller,
-      store,
+    this.#desk = this.#makeDesk();
+    this.#seat = new Seat({
+      ...{ place: settings.place, access: settings.access, desk: this.#desk, log },
+      directory: options.surroundings?.inMemory ? null : (options.dataDirectory ?? null),
+      leaseSeconds: options.etcd?.leaseSeconds,
+      self: () => this.#self(),
+      onChange: () => this.#followSeat(),
+      onFatal: (error) => this.#failStop(error),
+    });
+    this.#feed = new TopologyFeed({
+      connector,
+      hello: () => ({ ...this.#hello(), router: this.#self() }),
+      nodes: () => this.#nodesToAsk().map(addressOf),
+      onTopology: (topology, isFromRouter) => {
+        this.#takeTopology(topology);
+        if (isFromRouter) this.#seat.hear(topology.routers ?? []);
+      },
+    });
+  }
+
+  #makeDesk(): ControlDesk {
+    const { surroundings, controller: options = {} } = this.#options;
+    const random = createRandom(surroundings?.seed ?? randomInt(2 ** 47));
+    return new ControlDesk({
+      makeController: () => new Controller({ random, bootstrap: this.#settings.bootstrap, options }),
+      routers: () => this.#roster(),
       onTopology: (topology) => this.#takeTopology(topology),
       onDamage: (partition, replica) => this.#scrubs.meetDamage(partition, replica),
-      storeId: store.storeId,
       addresses: this.#addresses,
-      onFatal: (error) => this.failStop(error),
-      log,
+      onFatal: (error) => this.#failStop(error),
+      log: this.#log,
     });
   }
 
@@ -236,147 +160,126 @@ class Router {
     return this.#options.peers?.get(id) ?? address;
   }
 
-  get #clusterId(): string {
-    return this.#topology?.clusterId ?? '';
+  #hello(expectedNode = ''): Hello {
+    const { clusterId } = this.#known;
+    return makeHello({ role: 'router', clusterId, expectedNode, protocolMax: this.#settings.protocolMax });
   }
 
+  #self(): RouterRecord {
+    const { advertise = this.#server?.address, advertiseClient = advertise, zone = '' } = this.#options;
+    const { id, protocolMax: protocol } = this.#settings;
+    const addresses = { address: tellable(advertise), clientAddress: tellable(advertiseClient) };
+    const store = formatPlace(this.#seat.place);
+    return { id, ...addresses, zone, pid: process.pid, controller: false, store, protocol };
+  }
+
+  // ------------------------------------------------------------ start and stop
+
   async start(): Promise<RunningRouter> {
-    await this.#shell.start();
+    await this.#seat.open();
     const server = await this.#listen();
     this.#server = server;
     this.#announce();
+    await this.#seat.start();
+    this.#followSeat();
     const { httpListen } = this.#options;
     if (httpListen !== undefined) this.#http = await this.#listenHttp(httpListen, server);
-    this.#stopTicks = onPulse(() => this.#watchers.tick());
+    this.#stopTicks = onPulse(() => {
+      this.#watchers.tick();
+      if (this.#seat.place.kind !== 'embedded') this.#followSeat();
+    });
     this.#log.info('router_started', {
       address: server.address,
-      storeId: this.#store.storeId,
-      protocol: this.#protocolMax,
+      topology: formatPlace(this.#seat.place),
+      storeId: this.#desk.identity().storeId,
+      protocol: this.#settings.protocolMax,
       pid: process.pid,
     });
     return this.#handle(server);
   }
 
   #handle(server: WireServer): RunningRouter {
-    const clusterId = (): string => this.#clusterId;
+    const known = this.#known;
     return {
-      id: this.#id,
+      id: this.#settings.id,
       address: server.address,
       httpAddress: this.#http?.address ?? null,
-      url: `ringkeep://${this.#options.advertiseClient ?? server.address}`,
+      url: `ringkeep://${this.#self().clientAddress || server.address}`,
       get clusterId() {
-        return clusterId();
+        return known.clusterId;
       },
       stop: (graceMs = limits.DRAIN_MS) => this.stop(graceMs),
       kill: () => {
         server.kill();
-        return this.stop(0);
+        return this.stop(0, false);
       },
       failed: this.#failed,
     };
   }
 
   /** An end without a good-bye: the store holds everything that was confirmed. */
-  failStop(error: Error): void {
+  #failStop(error: Error): void {
+    if (this.#isOver) return;
     this.#log.fatal('router_failed', { error });
-    this.#scrubs.stop();
-    this.#shell.stop();
+    void this.#seat.leave(true);
+    this.#fallSilent();
     this.#server?.setServing(false);
     this.#fail(error);
   }
 
-  stop(graceMs: number): Promise<void> {
-    this.#stopping ??= this.#stop(graceMs);
+  #fallSilent(): void {
+    this.#isOver = true;
+    this.#stopTicks?.();
+    this.#feed.follow(null);
+    this.#scrubs.stop();
+    this.#desk.close();
+  }
+
+  stop(graceMs: number, resigns = true): Promise<void> {
+    this.#stopping ??= this.#stop(graceMs, resigns);
     return this.#stopping;
   }
 
-  async #stop(graceMs: number): Promise<void> {
+  async #stop(graceMs: number, resigns: boolean): Promise<void> {
     this.#log.info('router_stopping', { requests: this.#proxy.stats().requests });
-    // The controller goes on meanwhile: open requests may need a failover to be answered.
+    // Open requests may need a failover: with etcd another router does that from now on, else the controller goes on meanwhile.
     this.#proxy.endWatches();
-    await this.#server?.stop(graceMs);
-    this.#stopTicks?.();
+    await Promise.all([this.#seat.leave(resigns), this.#server?.stop(graceMs)]);
     this.#proxy.stop();
-    this.#scrubs.stop();
-    this.#shell.stop();
+    this.#fallSilent();
     await this.#http?.stop();
-    await this.#closeStore();
+    await this.#seat.close();
     this.#log.info('router_stopped');
   }
 
-  #closeStore(): Promise<void> {
-    return new Promise((resolve) => {
-      // A disk that hangs must not keep the process: everything confirmed is on it.
-      const late = setTimeout(resolve, STORE_CLOSE_MS);
-      this.#store.close((error) => {
-        clearTimeout(late);
-        if (error !== null) this.#log.warn('store_not_closed', { error });
-        resolve();
-      });
-    });
+  // ------------------------------------------------------------ the topology
+
+  /** The whole of it: the controller's, if that is here and has one. */
+  #topology(): Topology | null {
+    return this.#desk.shell?.topology() ?? this.#known.snapshot();
   }
 
-  #listen(): Promise<WireServer> {
-    const services = {
-      keyValue: this.#proxy,
-      topology: this.#watchers,
-      control: this.#shell,
-      admin: this.#admin(),
-    };
-    return createServer({
-      listen: this.#options.listen ?? LISTEN_DEFAULT,
-      insecure: this.#options.insecure ?? false,
-      identity: () => ({
-        clusterId: this.#clusterId,
-        role: 'router',
-        nodeId: this.#id,
-        boot: 0,
-        partitions: this.#topology?.partitions ?? 0,
-        keyBytesMax: limits.KEY_BYTES_MAX,
-        valueBytesMax: this.#proxy.valueBytesMax,
-        storeId: this.#store.storeId,
-        protocolMax: this.#protocolMax,
-      }),
-      services: this.#options.surroundings?.intercept(services) ?? services,
-    });
-  }
-
-  #listenHttp(listen: string, server: WireServer): Promise<HttpServer> {
-    const registry = createRouterMetrics(this.#id, {
-      proxy: () => this.#proxy.stats(),
-      requests: this.#proxy.counters,
-      controller: () => this.#shell.status(),
-      counts: () => this.#shell.counts(),
-      moves: () => this.#shell.moveStatus(),
-      server: () => server.stats(),
-      watchers: () => this.#watchers.watchers,
-    });
-    const health = (): Health => {
-      const { mode, waitingFor } = this.#shell.status();
-      const unavailable = this.#shell.unavailable().size;
-      return { healthy: mode === 'active' && this.#stopping === undefined, mode, waitingFor, unavailable };
-    };
-    const pages = { '/hot': async () => hotJson(hotFigures(await this.#hot(0))) };
-    return createHttpServer({ listen, insecure: this.#options.insecure ?? false, registry, health, pages });
-  }
-
-  #takeTopology(topology: Topology): void {
-    const first = this.#topology === null;
-    this.#topology = topology;
+  #takeTopology(told: Topology): void {
+    const { clusterId } = this.#known;
+    if (clusterId !== '' && told.clusterId !== clusterId) {
+      const text = `the topology store is of cluster ${told.clusterId}; this router has served ${clusterId}`;
+      return this.#failStop(new RingkeepError('WRONG_CLUSTER', text));
+    }
+    const topology = this.#known.take(told);
     this.#proxy.applyTopology(topology);
     this.#watchers.broadcast(topology);
     this.#options.surroundings?.onTopology(topology);
-    if (first) this.#announce();
+    if (clusterId === '') this.#announce();
   }
 
   /** The cluster exists, and so does the server: tell who asks for health, and what of the options does not count. */
   #announce(): void {
-    const topology = this.#topology;
+    const topology = this.#known.snapshot();
     if (topology === null || this.#server === undefined) return;
     this.#server.setServing(true);
     const { clusterId, partitions, replicationFactor } = topology;
     this.#log.info('cluster_known', { clusterId, partitions, replicationFactor });
-    const { partitions: asked } = this.#bootstrap;
+    const { partitions: asked } = this.#settings.bootstrap;
     if (this.#options.partitions !== undefined && asked !== partitions) {
       this.#log.warn('option_ignored', { option: 'partitions', asked, partitions });
     }
@@ -386,101 +289,164 @@ class Router {
     }
   }
 
-  #admin(): AdminHandler {
-    return {
-      status: async () => this.#status(),
-      hashPartition: async () => {
-        throw new RingkeepError('INVALID_ARGUMENT', 'a router holds no rows: ask the nodes');
-      },
-      setAck: (_peer, change) => this.#shell.setAck(change),
-      moves: (_peer, request) => this.#shell.moves(request),
-      hot: (_peer, limit) => this.#hot(limit),
-      scrub: async (_peer, order) => this.#scrubs.answer(order),
+  /** Those that are known to be alive; a router that knows none and cannot ask etcd takes the word of those who have come to it. */
+  #nodesToAsk(): readonly Pick<NodeRecord, 'id' | 'address'>[] {
+    const alive = this.#known.snapshot()?.nodes.filter((node) => node.alive);
+    return alive ?? (this.#seat.trouble === null ? [] : this.#desk.kept());
+  }
+
+  // ------------------------------------------------------------ the other routers
+
+  /** What this router tells of them while it is the controller. */
+  #roster(): RouterRecord[] {
+    return this.#known.roster(this.#self(), [...this.#watchers.routers(), ...this.#seat.listed]);
+  }
+
+  /** For a status that is made here. */
+  #routers(): readonly RouterRecord[] {
+    const controller = this.#desk.shell !== null;
+    const told = controller ? this.#roster() : this.#known.routers;
+    const all = told.length > 0 ? told : [{ ...this.#self(), controller }];
+    return controller ? all : all.map((router) => ({ ...router, controller }));
+  }
+
+  /** The routers as etcd has listed them last, or else as the router that is followed has told them. */
+  #heardOf(): readonly RouterRecord[] {
+    return this.#seat.listed.length > 0 ? this.#seat.listed : this.#known.routers;
+  }
+
+  /** Where the controller is, or who may know. */
+  #toFollow(): string[] {
+    const { place } = this.#seat;
+    if (place.kind === 'embedded') return [];
+    if (place.kind === 'router') return [...place.addresses];
+    const others = this.#heardOf().filter(({ id, controller }) => controller && id !== this.#settings.id);
+    return others.map((router) => this.#addressOf(router));
+  }
+
+  /** Does what follows from the seat: the controller tells who is there, the others follow it. */
+  #followSeat(): void {
+    if (this.#server === undefined || this.#isOver) return;
+    const { shell } = this.#desk;
+    const was = this.#was;
+    this.#was = { controller: shell !== null, store: formatPlace(this.#seat.place) };
+    if (was.store !== this.#was.store) this.#feed.restart();
+    // A controller that has to rebuild the topology does not know it yet, and serves by what it has.
+    this.#feed.follow(shell === null ? this.#toFollow() : null);
+    this.#desk.refer(this.#heardOf());
+    if (shell !== null) {
+      if (!isDeepStrictEqual(this.#roster(), this.#known.routers)) shell.tellRouters();
+    } else if (was.controller && this.#known.routers.length > 0) {
+      this.#takeTopology(routersChange(this.#known.snapshot()!, this.#routers()));
+    }
+  }
+
+  #storeTrouble(): string {
+    const { place, trouble } = this.#seat;
+    const error = place.kind === 'router' ? this.#feed.trouble : trouble;
+    return error === null ? '' : describe(error);
+  }
+
+  /** Where there is no controller, its place is taken by what that is waited for. */
+  #controllerStatus(): ControllerStatus {
+    const { shell } = this.#desk;
+    if (shell !== null) return shell.status();
+    const trouble = this.#storeTrouble();
+    const who = this.#seat.isMoving ? 'the end of the move of the topology' : 'a controller';
+    const mode = this.#known.clusterId === '' ? 'waiting' : 'active';
+    return { mode, waitingFor: trouble === '' ? who : `${who} (${trouble})`, partitions: [], nodes: [] };
+  }
+
+  // ------------------------------------------------------------ services
+
+  #listen(): Promise<WireServer> {
+    const { id, listen, protocolMax } = this.#settings;
+    const admin = routerAdmin({
+      ...{ connector: grpcConnector, seat: this.#seat, scrubs: this.#scrubs },
+      shell: () => this.#desk.shell,
+      controllerAddress: () => this.#feed.address,
+      hello: () => this.#hello(),
+      topology: () => this.#topology(),
+      controllerStatus: () => this.#controllerStatus(),
+      routers: () => this.#routers(),
+      addressTroubles: () => this.#addresses.troubles(),
+      own: () => ({
+        ...{ pid: process.pid, id, protocol: protocolMax },
+        ...{ store: formatPlace(this.#seat.place), storeTrouble: this.#storeTrouble() },
+        ...{ proxy: this.#proxy.stats(), watchers: this.#watchers.watchers },
+      }),
+      hot: (limit) => this.#hot(limit),
+    });
+    const services = { keyValue: this.#proxy, topology: this.#watchers, control: this.#desk, admin };
+    return createServer({
+      listen,
+      insecure: this.#options.insecure ?? false,
+      identity: () => ({
+        clusterId: this.#known.clusterId,
+        role: 'router',
+        nodeId: id,
+        boot: 0,
+        partitions: this.#known.partitions,
+        keyBytesMax: limits.KEY_BYTES_MAX,
+        valueBytesMax: this.#proxy.valueBytesMax,
+        protocolMax,
+        ...this.#desk.identity(),
+      }),
+      services: this.#options.surroundings?.intercept(services) ?? services,
+    });
+  }
+
+  #listenHttp(listen: string, server: WireServer): Promise<HttpServer> {
+    const registry = createRouterMetrics(this.#settings.id, {
+      proxy: () => this.#proxy.stats(),
+      requests: this.#proxy.counters,
+      controller: () => this.#controllerStatus(),
+      isController: () => this.#desk.shell !== null,
+      reachesStore: () => this.#storeTrouble() === '',
+      counts: () => this.#desk.counts,
+      moves: () => this.#desk.shell?.moveStatus() ?? null,
+      server: () => server.stats(),
+      watchers: () => this.#watchers.watchers,
+    });
+    const health = (): Health => {
+      const { shell } = this.#desk;
+      const { mode, waitingFor } = this.#controllerStatus();
+      const healthy = this.#known.clusterId !== '' && this.#stopping === undefined;
+      const isFollowing = shell === null && this.#feed.address !== undefined && this.#feed.trouble === null;
+      const unavailable = shell?.unavailable().size ?? 0;
+      return {
+        healthy,
+        mode,
+        waitingFor: healthy && isFollowing ? '' : waitingFor,
+        unavailable,
+        controller: shell !== null,
+      };
     };
+    const pages = { '/hot': async () => hotJson(hotFigures(await this.#hot(0))) };
+    return createHttpServer({ listen, insecure: this.#options.insecure ?? false, registry, health, pages });
   }
 
   #hot(limit: number): Promise<HotReply> {
     const ask = (node: NodeRecord, wanted: number): Promise<HotReply> =>
-      this.#connector.hot(this.#addressOf(node), this.#helloTo(node), wanted, ADMIN_ASK_MS);
-    return askHot(this.#shell.topology()?.nodes ?? [], limit, ({ id }) => id, ask);
-  }
-
-  #helloTo({ id }: NodeRecord): Hello {
-    const fields = { clusterId: this.#clusterId, expectedNode: id, protocolMax: this.#protocolMax };
-    return makeHello({ role: 'router', ...fields });
-  }
-
-  #status(): StatusReply {
-    const { mode, waitingFor, partitions, nodes } = this.#shell.status();
-    const figures: RouterFigures = {
-      pid: process.pid,
-      id: this.#id,
-      mode,
-      waitingFor,
-      unavailable: partitions
-        .filter(({ unavailable }) => unavailable !== '')
-        .map(({ partition, phase, unavailable }) => ({ partition, phase, reason: unavailable })),
-      nodes,
-      protocol: this.#protocolMax,
-      protocols: this.#shell.nodeProtocols(),
-      addressTroubles: this.#addresses.troubles(),
-      proxy: this.#proxy.stats(),
-      watchers: this.#watchers.watchers,
-    };
-    return {
-      topology: this.#shell.topology(),
-      nodes: this.#shell.nodeStatuses(),
-      replicas: this.#shell.leaderReports(),
-      json: JSON.stringify(figures),
-    };
+      grpcConnector.hot(this.#addressOf(node), this.#hello(node.id), wanted, ADMIN_ASK_MS);
+    return askHot(this.#topology()?.nodes ?? [], limit, ({ id }) => id, ask);
   }
 }
 
 /**
- * Starts a router: reads the topology store, then listens.
+ * Starts a router: reads its embedded topology store, if it has one, then listens.
  * Rejects with RingkeepError DIRECTORY_IN_USE, DAMAGED, FORMAT_TOO_NEW, DISK_FULL, INVALID_ARGUMENT, INSECURE_LISTEN,
  * ADDRESS_IN_USE.
  */
 export async function startRouter(options: RouterOptions): Promise<RunningRouter> {
-  const bootstrap = bootstrapOf(options);
-  for (const address of options.peers?.values() ?? []) parseAddress(address);
-  checkOwnAddresses({ ...options, listen: options.listen ?? LISTEN_DEFAULT }, false);
-  const log = (
-    options.log ??
-    createLog({ process: 'router', ...(options.logLevel === undefined ? {} : { level: options.logLevel }) })
-  ).with({ node: options.id ?? 'router' });
-  let router: Router | undefined;
-  const store = options.surroundings?.inMemory
-    ? volatileTopologyStore()
-    : await openStore(options.dataDirectory, log, {
-        onFailed: (cause) => router?.failStop(new FailStop('the topology store cannot be written', cause)),
-      });
-  router = new Router(options, bootstrap, store, log);
+  const settings = settingsOf(options);
+  const level = options.logLevel === undefined ? {} : { level: options.logLevel };
+  const log = (options.log ?? createLog({ process: 'router', ...level })).with({ node: settings.id });
+  const router = new Router(options, settings, log);
   try {
     return await router.start();
   } catch (error) {
     await router.stop(0);
     throw error;
   }
-}
-
-/** Opens the topology store. A damaged one is set aside for an empty one, which the controller fills from the promises of the nodes. */
-async function openStore(
-  directory: string,
-  log: Log,
-  options: EmbeddedTopologyStoreOptions,
-): Promise<EmbeddedTopologyStore> {
-  makeDataDirectory(directory);
-  const file = 'topology';
-  const open = () => openEmbeddedTopologyStore(join(directory, file), options);
-  return open().catch((error: unknown) => {
-    if (!isDamage(error)) throw error;
-    const aside = `${file}.damaged-${Date.now()}`;
-    const disk = new NodeDisk(directory);
-    disk.renameSync(file, aside);
-    disk.syncDirectorySync('');
-    const action = `set aside as ${join(directory, aside)}; rebuilt from what the nodes know`;
-    log.error('damage_found', { kind: 'topology', file, problem: error.message, action });
-    return open();
-  });
 }

@@ -8,6 +8,7 @@ import { ACKS } from '../../client/calls/index.ts';
 import type { Ack } from '../../client/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import {
+  CONTROLLER_LEASE_SECONDS,
   PARTITIONS_MAX,
   PROTOCOL_MAX,
   PROTOCOL_MIN,
@@ -18,7 +19,7 @@ import { LOG_LEVELS, type Log } from '../../common/log.ts';
 import type { NodeOptions } from '../../node/shell/index.ts';
 import type { RouterOptions } from '../../router/index.ts';
 import { formatAddress, parseClusterUrl } from '../../wire/dial/index.ts';
-import { count, newClusterAckOption, type SetStatus, withJson } from '../shared/index.ts';
+import { count, given, newClusterAckOption, type SetStatus, withJson } from '../shared/index.ts';
 import { type ProcessFlags, runService } from './process.ts';
 
 const NODES_MAX = 1_000;
@@ -29,25 +30,37 @@ const interval = count(1_000, 31 * 24 * 3_600_000);
 const protocol = count(PROTOCOL_MIN, PROTOCOL_MAX);
 
 /** Flags that are handed on as they are, since node and router have options of these names. */
-type CommonName = 'id' | 'listen' | 'httpListen' | 'advertiseClient' | 'insecure' | 'protocolMax';
+type CommonName =
+  | 'id'
+  | 'listen'
+  | 'httpListen'
+  | 'advertise'
+  | 'advertiseClient'
+  | 'zone'
+  | 'insecure'
+  | 'protocolMax';
 type SizeName = 'valueBytesMax' | 'checkpointBytes' | 'walRetentionBytes' | 'walSegmentBytes';
 type PaceName = 'scrubIntervalMs' | 'scrubBytesPerSecond' | 'tableCheckIntervalMs' | 'saltReadsPerSecond';
 type ShapeName = 'initialNodes' | 'partitions' | 'replicationFactor';
 
 interface ServiceFlags extends ProcessFlags {
-  readonly data: string;
   readonly peer: ReadonlyMap<string, string>;
 }
 
-interface NodeFlags
-  extends ServiceFlags,
-    Pick<NodeOptions, CommonName | SizeName | PaceName | 'advertise' | 'zone'> {
+interface NodeFlags extends ServiceFlags, Pick<NodeOptions, CommonName | SizeName | PaceName> {
+  readonly data: string;
   readonly router: readonly string[];
   readonly join?: readonly string[];
 }
 
-interface RouterFlags extends ServiceFlags, Pick<RouterOptions, CommonName | ShapeName> {
+interface RouterFlags extends ServiceFlags, Pick<RouterOptions, CommonName | ShapeName | 'topology'> {
+  readonly data?: string;
   readonly ack?: Ack;
+  readonly etcdCa?: string;
+  readonly etcdCert?: string;
+  readonly etcdKey?: string;
+  readonly etcdUser?: string;
+  readonly leaseSeconds?: number;
 }
 
 function collectPeer(text: string, earlier: ReadonlyMap<string, string>): ReadonlyMap<string, string> {
@@ -80,11 +93,16 @@ function withService(command: Command, listen: string): Command {
   const parentPid = new Option('--parent-pid <pid>', 'end with this process');
   return withJson(
     command
-      .requiredOption('--data <dir>', 'data directory')
       .option('--listen <host:port>', 'address to listen on; port 0 takes a free one', listen)
       .option('--http-listen <host:port>', 'serve /metrics and /healthz there')
+      .option('--advertise <host:port>', 'address that nodes and routers are told')
       .option('--advertise-client <host:port>', 'address that clients are told')
-      .option('--peer <id=host:port>', 'how to reach a node from here; repeatable', collectPeer, new Map())
+      .option(
+        '--peer <id=host:port>',
+        'how to reach a node or router from here; repeatable',
+        collectPeer,
+        new Map(),
+      )
       .option(
         '--insecure',
         'allow addresses that other machines can reach, though nothing is authenticated',
@@ -103,9 +121,9 @@ function withService(command: Command, listen: string): Command {
 /** Adds the command `node`. */
 export function addNodeCommand(program: Command, done: SetStatus): void {
   const command = program.command('node').description('run one storage node');
+  command.requiredOption('--data <dir>', 'data directory');
   withService(command, '127.0.0.1:0')
     .requiredOption('--id <id>', 'name of the node, unique in its cluster for ever', parseNodeId)
-    .option('--advertise <host:port>', 'address that nodes and routers are told')
     .option('--router <host:port>', 'a router to attach to; repeatable', collectRouters, [])
     .option('--join <url>', 'a cluster that exists, by its URL: ringkeep://HOST:PORT[,HOST:PORT]', routersAt)
     .option('--zone <zone>', 'failure zone; the replicas of a partition are spread over zones')
@@ -140,9 +158,28 @@ export function addNodeCommand(program: Command, done: SetStatus): void {
 
 /** Adds the command `router`. */
 export function addRouterCommand(program: Command, done: SetStatus): void {
-  withService(program.command('router'), '127.0.0.1:7400')
-    .description('run a router, with the controller and the topology')
-    .option('--id <id>', 'name of the router', parseNodeId)
+  const command = program.command('router').description('run a router; one of them is the controller');
+  const fromEnv = (flags: string, text: string, name: string) =>
+    new Option(flags, text).env(`RINGKEEP_${name}`);
+  command.option('--data <dir>', 'data directory; needed for the embedded topology store');
+  withService(command, '127.0.0.1:7400')
+    .option('--id <id>', 'name of the router, unique in its cluster', parseNodeId)
+    .option('--zone <zone>', 'failure zone; reads at lower levels go to nodes there')
+    .option(
+      '--topology <place>',
+      'embedded (default), etcd://HOST:PORT,... or ringkeep://HOST:PORT of another router',
+    )
+    .addOption(fromEnv('--etcd-ca <file>', "authority of etcd's certificates", 'ETCD_CA'))
+    .addOption(fromEnv('--etcd-cert <file>', 'certificate that is shown to etcd', 'ETCD_CERT'))
+    .addOption(fromEnv('--etcd-key <file>', 'its key', 'ETCD_KEY'))
+    .addOption(
+      fromEnv('--etcd-user <name>', 'user in etcd, whose password is in RINGKEEP_ETCD_PASSWORD', 'ETCD_USER'),
+    )
+    .option(
+      '--lease-seconds <n>',
+      `a lost controller is replaced after so long; default: ${CONTROLLER_LEASE_SECONDS}`,
+      count(CONTROLLER_LEASE_SECONDS, 60),
+    )
     .option('--initial-nodes <n>', 'form a new cluster once this many nodes are here', count(1, NODES_MAX))
     .option('--partitions <n>', 'partitions of a new cluster', count(1, PARTITIONS_MAX))
     .option('--replication-factor <n>', 'nodes that hold each partition', count(1, REPLICATION_FACTOR_MAX))
@@ -150,10 +187,21 @@ export function addRouterCommand(program: Command, done: SetStatus): void {
     .addHelpText(
       'after',
       '\nExample:\n  ringkeep router --data /var/lib/ringkeep-router --listen 10.0.0.9:7400 \\\n' +
-        '    --initial-nodes 3 --insecure\n',
+        '    --initial-nodes 3 --insecure\n' +
+        '  ringkeep router --id r1 --zone a --listen 10.0.0.9:7400 --insecure \\\n' +
+        '    --topology etcd://10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379\n',
     )
     .action(async ({ data, peer, ack, ...flags }: RouterFlags) => {
-      const options = { ...flags, dataDirectory: data, peers: peer, ...(ack && { ack: ACKS[ack] }) };
+      if (data === undefined && flags.topology === undefined)
+        command.error("error: required option '--data <dir>' not specified");
+      const { etcdCa: ca, etcdCert: cert, etcdKey: key, etcdUser: user, leaseSeconds } = flags;
+      const etcd = { ca, cert, key, user, password: process.env.RINGKEEP_ETCD_PASSWORD, leaseSeconds };
+      const options = {
+        ...flags,
+        ...given({ dataDirectory: data, ack: ack && ACKS[ack] }),
+        etcd,
+        peers: peer,
+      };
       const start = async (log: Log) =>
         (await import('../../router/index.ts')).startRouter({ ...options, log });
       done(await runService('router', flags, start));

@@ -8,6 +8,7 @@ import { assert, RingkeepError } from '../../common/errors.ts';
 import { BEAT_MS, OVERLOADED_RETRY_AFTER_MS, STORE_READS_MAX } from '../../common/limits.ts';
 import { hexId } from '../../common/random.ts';
 import type { AckLevel, PartitionRecord, Replica as ReplicaName, Topology } from '../../common/topology.ts';
+import { joined, TopologyCache } from '../../common/topology-cache.ts';
 import {
   type PeerMessage,
   type Prepare,
@@ -42,7 +43,6 @@ import { ReplicaSet } from './replica-set.ts';
 import { Checkpoints } from './replication/index.ts';
 import { ScrubScheduler } from './scrub/index.ts';
 import { type StoreEffect, type StoreRead, StoreReads, userKey } from './state/index.ts';
-import { joined, TopologyCache } from './topology-cache.ts';
 import { DiskRoom, TransferBudget, WalHolds } from './transfers/index.ts';
 
 /** Generations of one process run: boot * this + a counter, as a u32: 262,144 boots. Every snapshot attempt takes one. */
@@ -203,7 +203,8 @@ export class NodeCore implements Host {
       'the shell refuses the topology of another cluster',
     );
     const news = this.#cache.merge(topology);
-    if (news.length > 0 || topology.nodes.length > 0 || topology.acks || topology.moves) {
+    const { nodes, routers = [], acks, moves } = topology;
+    if (news.length + nodes.length + routers.length > 0 || acks || moves) {
       const change = { ...topology, full: false, records: news };
       this.#effects.topologyChanged = joined(this.#effects.topologyChanged, change);
     }

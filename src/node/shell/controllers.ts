@@ -2,13 +2,19 @@
  * A node's streams to the routers, one of which is the controller: registers, sends heartbeats and reports, hands on
  * what the controller says. The node dials, so that a router needs no address of a node to reach it for control.
  * INVARIANT: every stream begins with all reports; later ones carry changes only.
- * INVARIANT: one topology store is obeyed at a time (followed-store.ts).
+ * INVARIANT: one topology store is obeyed at a time, and of its controllers the latest that is here (followed-store.ts).
  */
 
 import { RingkeepError } from '../../common/errors.ts';
 import { HEARTBEAT_MS, TICK_MS } from '../../common/limits.ts';
 import type { Log } from '../../common/log.ts';
-import { grpcConnector, type Reconnecting, reconnecting } from '../../wire/dial/index.ts';
+import { type RouterRecord, usesEtcd } from '../../common/topology.ts';
+import {
+  type ConnectionSignals,
+  grpcConnector,
+  type Reconnecting,
+  reconnecting,
+} from '../../wire/dial/index.ts';
 import type {
   AddressCheck,
   Attachment,
@@ -19,7 +25,8 @@ import type {
   Opening,
   Welcome,
 } from '../../wire/protocol/index.ts';
-import { FollowedStore } from './followed-store.ts';
+import { FollowedStore, isSuperseded } from './followed-store.ts';
+import type { NodeOptions } from './options.ts';
 
 export interface ControllerEvents {
   hello(): Hello;
@@ -35,60 +42,127 @@ export interface ControllerEvents {
 /** What dialing again does not get over. */
 const REFUSALS: ReadonlySet<string> = new Set(['WRONG_CLUSTER', 'WRONG_NODE', 'ROLLED_BACK']);
 
-/** Keeps a stream to every router open. */
+/** The way to one router. */
+interface Link {
+  readonly address: string;
+  /** The id of the router that it was made for, if the topology has told of it; null: the node was started with it. */
+  readonly madeFor: string | null;
+  stream?: Reconnecting<Attachment>;
+  /** The last one; it counts as long as `isUp`, but for the id of the router. */
+  welcome?: Welcome;
+  isUp: boolean;
+}
+
+/** Keeps a stream to every router open: to those that the node was started with, and to all others that may become the controller. */
 export class ControllerLinks {
-  readonly #links: Reconnecting<Attachment>[];
+  readonly #links = new Set<Link>();
+  readonly #overrides: ReadonlyMap<string, string> | undefined;
   readonly #events: ControllerEvents;
   readonly #log: Log;
   readonly #followed = new FollowedStore();
+  #told: readonly RouterRecord[] = [];
   #sequence = 0;
   #sentAt = Number.NEGATIVE_INFINITY;
+  #isStopped = false;
 
-  constructor(routers: readonly string[], log: Log, events: ControllerEvents) {
+  constructor(
+    { routers, peers }: Pick<NodeOptions, 'routers' | 'peers'>,
+    log: Log,
+    events: ControllerEvents,
+  ) {
+    this.#overrides = peers;
     this.#events = events;
     this.#log = log;
-    this.#links = routers.map((address) => reconnecting((signals) => this.#attach(address, signals)));
+    for (const address of routers) this.#open(address, null);
   }
 
-  #attach(address: string, signals: { up(): void; down(): void }): Attachment {
-    const hello = { ...this.#events.hello(), storeId: this.#followed.current(performance.now()) };
-    let storeId = '';
+  /** Takes all routers that there are. */
+  learn(routers: readonly RouterRecord[]): void {
+    if (this.#isStopped) return;
+    this.#told = routers;
+    const wanted = new Map(
+      routers
+        .filter((router) => router.address !== '' && (router.controller || usesEtcd(router)))
+        .map(({ id, address }) => [id, this.#overrides?.get(id) ?? address]),
+    );
+    // Two streams to one router would replace each other without end.
+    for (const { madeFor, welcome, address } of this.#links)
+      for (const [id, at] of wanted)
+        if (madeFor === null && (welcome?.nodeId === id || address === at)) wanted.delete(id);
+    for (const link of this.#links) {
+      if (link.madeFor === null) continue;
+      if (wanted.get(link.madeFor) === link.address) wanted.delete(link.madeFor);
+      else this.#close(link);
+    }
+    for (const [id, address] of wanted) this.#open(address, id);
+  }
+
+  /** A router that stands by may know less than this node: nobody is forgotten on its word. */
+  #hearOf(routers: readonly RouterRecord[]): void {
+    if (this.attached) return;
+    this.learn([...new Map([...this.#told, ...routers].map((router) => [router.id, router])).values()]);
+  }
+
+  #open(address: string, madeFor: string | null): void {
+    const link: Link = { address, madeFor, isUp: false };
+    this.#links.add(link);
+    link.stream = reconnecting((signals) => this.#attach(link, signals));
+  }
+
+  #close(link: Link): void {
+    this.#links.delete(link);
+    link.stream?.stop();
+  }
+
+  #attach(link: Link, signals: ConnectionSignals): Attachment {
+    const { address } = link;
+    const storeId = this.#followed.current(performance.now());
+    const hello = { ...this.#events.hello(), expectedNode: link.madeFor ?? '', storeId };
     let follows = false;
     const attachment = grpcConnector.attachController(address, hello, this.#events.opening(), {
       onWelcome: (welcome) => {
-        storeId = welcome.storeId;
         if (!this.#events.welcomed(welcome)) {
-          const { clusterId } = welcome;
-          this.#events.refused(
-            new RingkeepError('WRONG_CLUSTER', `the router at ${address} leads ${clusterId}`),
-          );
-          attachment.close();
-          return;
+          const text = `the router at ${address} leads ${welcome.clusterId}`;
+          this.#events.refused(new RingkeepError('WRONG_CLUSTER', text));
+          return attachment.close();
         }
+        link.welcome = welcome;
+        link.isUp = true;
         signals.up();
-        this.#log.info('controller_attached', { router: address });
+        this.#log.info(welcome.standby ? 'router_attached' : 'controller_attached', { router: address });
+        this.learn(this.#told);
       },
       onMessage: (message) => {
         if (message.addressCheck !== null) return this.#addressChecked(address, message.addressCheck);
-        if (!this.#followed.allows(storeId, performance.now())) {
-          this.#log.error('second_router', { router: address, storeId });
-          attachment.close();
-          return;
-        }
+        if (message.routers?.length) return this.#hearOf(message.routers);
+        if (!this.#obeys(link)) return attachment.close();
         if (message.topology !== null && !follows) {
           follows = true;
-          this.#followed.joined(storeId);
+          this.#followed.joined(link.welcome!.storeId);
         }
         this.#events.message(message);
       },
       onEnd: (error) => {
-        if (follows) this.#followed.left(storeId, performance.now());
+        link.isUp = false;
+        if (follows) this.#followed.left(link.welcome!.storeId, performance.now());
         this.#log.debug('controller_detached', { router: address, code: error.code });
         if (REFUSALS.has(error.code)) this.#events.refused(error);
         signals.down();
       },
     });
     return attachment;
+  }
+
+  #obeys({ address, welcome }: Link): boolean {
+    const { storeId, term = 0 } = welcome!;
+    if (!this.#followed.allows(storeId, performance.now())) {
+      this.#log.error('second_router', { router: address, storeId });
+      return false;
+    }
+    const present = [...this.#links].flatMap((link) => (link.isUp ? link.welcome! : []));
+    if (!isSuperseded(welcome!, present)) return true;
+    this.#log.warn('stale_controller_refused', { router: address, term });
+    return false;
   }
 
   /** Such a message carries nothing else. */
@@ -109,16 +183,23 @@ export class ControllerLinks {
     this.send({ heartbeat: this.#events.heartbeat(this.#sequence) });
   }
 
-  /** Sends to every router that is attached. */
+  /** Sends to the controller. Routers that stand by get the heartbeats alone: one that takes over has the node begin anew. */
   send(part: NodePart): void {
-    for (const link of this.#links) if (link.current?.ready === true) link.current.send(part);
+    for (const { stream, welcome } of this.#links) {
+      if (stream?.current?.ready !== true) continue;
+      if (welcome?.standby !== true || part.heartbeat) stream.current.send(part);
+    }
   }
 
+  /** Whether there is a stream to a controller. */
   get attached(): boolean {
-    return this.#links.some((link) => link.current?.ready === true);
+    return [...this.#links].some(
+      ({ stream, welcome }) => stream?.current?.ready === true && !welcome?.standby,
+    );
   }
 
   stop(): void {
-    for (const link of this.#links) link.stop();
+    this.#isStopped = true;
+    for (const link of this.#links) link.stream?.stop();
   }
 }

@@ -4,9 +4,21 @@
  * other's leaders without end. Pure; times are monotonic ms.
  * INVARIANT: while a stream of the followed store's router is up, and for FOLLOW_MS after, no other store is obeyed.
  */
+import { FOLLOW_MS } from '../../common/limits.ts';
 
-/** A router that is started again must be back by then; one with an empty directory waits as long. */
-const FOLLOW_MS = 3_000;
+/** Who gives orders. */
+interface Authority {
+  readonly storeId: string;
+  readonly term?: number;
+}
+
+/**
+ * Whether a later controller of the same store is among those that are `present`. Terms of those that have gone do not count: they
+ * begin lower again where etcd has been restored.
+ */
+export function isSuperseded({ storeId, term = 0 }: Authority, present: readonly Authority[]): boolean {
+  return present.some((other) => other.storeId === storeId && (other.term ?? 0) > term);
+}
 
 /** The store that a node follows. */
 export class FollowedStore {

@@ -78,8 +78,11 @@ export class Controller {
     this.moves = new MoveOrders(this.#context);
   }
 
-  /** Takes the whole store, read linearizably. Once, before anything else. */
-  load(now: number, entries: readonly StoreEntry[]): void {
+  /**
+   * Takes the whole store, read linearizably. Once, before anything else. `waitedMs`: how much of the time that a node is given for its
+   * first word has passed already, since the router has stood by.
+   */
+  load(now: number, entries: readonly StoreEntry[], waitedMs: (node: string) => number = () => 0): void {
     assert(this.#formation.mode === 'starting', 'the controller is loaded once');
     this.#context.store.load(entries);
     this.#context.quietSince = now;
@@ -87,6 +90,8 @@ export class Controller {
     this.#stirredAt = now;
     this.#formation = { mode: 'waiting', waitingFor: 'nodes' };
     if (this.#context.store.cluster() === null) return;
+    for (const node of this.#context.store.nodes())
+      if (!isGone(node)) this.#context.nodes.expect(now - waitedMs(node.id), node.id);
     this.#activate(now);
     for (const state of this.#context.partitions.values()) {
       state.found = true;

@@ -9,13 +9,14 @@ import { makeHello } from '../../wire/protocol/handshake.ts';
 import type { Hello, NodeMessage, ReplicaReport } from '../../wire/protocol/messages.ts';
 import { Controller } from '../controller/controller.ts';
 import type { StoreChange, StoreKey } from '../controller/state/store-entries.ts';
+import { loadStore } from '../store/index.ts';
 import {
   type CasAnswer,
   type TopologyCallback,
   type TopologyStore,
   TopologyTable,
 } from '../store/topology-store.ts';
-import { ControllerShell } from './controller-shell.ts';
+import { ControllerCounts, ControllerShell } from './controller-shell.ts';
 
 /** A store in memory whose writes can be made to end with an unknown outcome, applied or not. */
 class MemoryStore implements TopologyStore {
@@ -119,7 +120,10 @@ async function start(store = new MemoryStore()) {
   const fatal: RingkeepError[] = [];
   const damaged: string[] = [];
   const bootstrap = { initialNodes: 3, partitions: 4, replicationFactor: 3 };
+  const counts = new ControllerCounts();
   const shell = new ControllerShell({
+    counts,
+    routers: () => [],
     controller: new Controller({ random: createRandom(1), bootstrap }),
     store,
     onTopology: (topology) => topologies.push(topology),
@@ -129,8 +133,8 @@ async function start(store = new MemoryStore()) {
     log: silentLog,
   });
   shells.push(shell);
-  await shell.start();
-  return { shell, store, topologies, fatal, damaged };
+  shell.start(await loadStore(store));
+  return { shell, counts, store, topologies, fatal, damaged };
 }
 
 const IDS = ['n1', 'n2', 'n3'];
@@ -180,10 +184,10 @@ describe('ControllerShell', () => {
   it('reads back a write whose outcome is unknown, and goes on', async () => {
     const store = new MemoryStore();
     store.unknown = 1;
-    const { shell } = await start(store);
+    const { shell, counts } = await start(store);
     for (const id of IDS) new FakeNode(id).attach(shell);
     await until(() => shell.formed, 'the cluster is formed');
-    expect(shell.counts().cas.unknown).toBe(1);
+    expect(counts.cas.unknown).toBe(1);
     expect(store.reads[0]).toContain('partition/0');
   });
 

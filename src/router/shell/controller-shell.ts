@@ -4,12 +4,13 @@
  * INVARIANT: effects are drained after every event, and a topology push is sent before the Seals and Prepares beside it.
  * INVARIANT: of one node id one stream counts: a newer run replaces an older one; another process under the same id is
  * refused while the present one is heard of.
- * Not here: watching the store for other controllers' writes; the embedded store has one writer, and holds its lock.
+ * INVARIANT: nothing is sent or written unless `mayAct` has said so in the same event.
+ * Not here: watching the store for other controllers' writes; a lock or a term gives it one writer at a time.
  */
 import { RingkeepError } from '../../common/errors.ts';
 import type { Log, LogFields } from '../../common/log.ts';
 import { Ticker } from '../../common/pulse.ts';
-import type { AckDefaults, Replica, Topology } from '../../common/topology.ts';
+import type { AckDefaults, Replica, RouterRecord, Topology } from '../../common/topology.ts';
 import type {
   AckChange,
   AttachSink,
@@ -37,19 +38,26 @@ import type {
   ReadEffect,
   TransferSizes,
 } from '../controller/index.ts';
-import type { TopologyStore } from '../store/index.ts';
+import type { StoreState, TopologyStore } from '../store/index.ts';
 import type { AddressChecks } from './address-checks.ts';
+import { routersChange } from './known-topology.ts';
 import { NodeStream } from './node-stream.ts';
 
-interface ControllerShellOptions {
+/** What it is made with. */
+export interface ControllerShellOptions {
   readonly controller: Controller;
   readonly store: TopologyStore;
   /** Told every confirmed change; the first one is full. */
   readonly onTopology: (topology: Topology) => void;
   /** Told of every replica that its node says to be damaged, each time that it says so. */
   readonly onDamage: (partition: number, replica: Replica) => void;
+  /** What is told of routers with the topology. */
+  readonly routers: () => readonly RouterRecord[];
+  readonly counts: ControllerCounts;
   /** Of the store. */
   readonly storeId: string;
+  /** Whether this is still the controller; who says no stops it. Default: it is. */
+  readonly mayAct?: () => boolean;
   /** Told of every node that comes and goes. */
   readonly addresses?: AddressChecks;
   /** Told when going on makes no sense; the process has to exit. */
@@ -58,10 +66,10 @@ interface ControllerShellOptions {
 }
 
 /** Counts for metrics, since the start. */
-export interface ControllerCounts {
-  readonly cas: Readonly<Record<CasOutcome, number>>;
+export class ControllerCounts {
+  readonly cas: Record<CasOutcome, number> = { ok: 0, conflict: 0, unknown: 0 };
   /** Log events of the core by name. */
-  readonly events: ReadonlyMap<string, number>;
+  readonly events = new Map<string, number>();
 }
 
 /** The highest protocol version of a node, as it has said itself. */
@@ -86,8 +94,6 @@ export class ControllerShell implements ControlHandler {
   #rivalAt = Number.NEGATIVE_INFINITY;
   readonly #controller: Controller;
   readonly #streams = new Map<string, NodeStream>();
-  readonly #cas: Record<CasOutcome, number> = { ok: 0, conflict: 0, unknown: 0 };
-  readonly #events = new Map<string, number>();
   #ticker: Ticker | undefined;
   /** Operators who wait until what they have set is stored. */
   readonly #waiters = new Set<Order<void> & { reject(error: unknown): void }>();
@@ -104,29 +110,22 @@ export class ControllerShell implements ControlHandler {
     this.#controller = options.controller;
   }
 
-  /** Loads the store into the core and starts its clock. Rejects with the store's error. */
-  start(): Promise<void> {
-    return new Promise((resolve, reject) => {
-      this.#options.store.load((error, state) => {
-        if (error !== null || state === undefined) {
-          reject(error ?? new RingkeepError('INTERNAL', 'the topology store told nothing'));
-          return;
-        }
-        this.#controller.load(performance.now(), [...state.entries.values()]);
-        this.#ticker = new Ticker(TICK_MS, () => this.#tick());
-        this.#drain();
-        resolve();
-      });
-    });
+  /** Loads all of the store into the core, and starts its clock. `waitedMs`: see `Controller.load`. */
+  start({ entries }: StoreState, waitedMs?: (node: string) => number): void {
+    this.#controller.load(performance.now(), [...entries.values()], waitedMs);
+    this.#ticker = new Ticker(TICK_MS, () => this.#tick());
+    this.#drain();
   }
 
-  /** Stops the clock. What the store and nodes still say is ignored. */
+  /** Stops the clock, and sends the nodes away. What the store still says is ignored. */
   stop(): void {
     this.#stopped = true;
     this.#ticker?.stop();
     this.#options.addresses?.stop();
+    const streams = [...this.#streams.values()];
     this.#streams.clear();
-    const text = 'the router stopped before the topology store had answered';
+    for (const stream of streams) stream.fail(new RingkeepError('UNAVAILABLE', 'the controller has stopped'));
+    const text = 'the controller stopped before the topology store had answered';
     const error = new RingkeepError('SHUTTING_DOWN', text, 'unknown');
     for (const { reject } of this.#waiters) reject(error);
     this.#waiters.clear();
@@ -138,15 +137,19 @@ export class ControllerShell implements ControlHandler {
 
   /** Returns the whole confirmed topology, or null before the cluster is formed. */
   topology(): Topology | null {
-    return this.#controller.formed ? this.#controller.topology() : null;
+    return this.#controller.formed ? this.#full() : null;
   }
+
+  readonly #full = (): Topology => ({ ...this.#controller.topology(), routers: this.#options.routers() });
 
   status(): ControllerStatus {
     return this.#controller.status();
   }
 
-  counts(): ControllerCounts {
-    return { cas: this.#cas, events: this.#events };
+  /** Tells everybody which routers there are now. */
+  tellRouters(): void {
+    const topology = this.topology();
+    if (topology !== null) this.#broadcast(routersChange(topology, topology.routers ?? []));
   }
 
   /**
@@ -233,7 +236,7 @@ export class ControllerShell implements ControlHandler {
     this.#streams.set(stream.id, stream);
     this.#tellDamage(stream.id, opening.reports);
     this.#controller.nodeAttached(now, stream.id, stream.attachment());
-    if (this.#controller.formed) stream.sync(() => this.#controller.topology());
+    if (this.#controller.formed) stream.sync(this.#full);
     this.#options.addresses?.attached(peer, opening.register.address, (addressCheck) => {
       push.send({ addressCheck });
     });
@@ -296,8 +299,8 @@ export class ControllerShell implements ControlHandler {
   #tick(): void {
     this.#controller.tick(performance.now());
     this.#drain();
-    if (!this.#controller.formed) return;
-    for (const stream of this.#streams.values()) stream.sync(() => this.#controller.topology());
+    if (!this.#controller.formed || this.#stopped) return;
+    for (const stream of this.#streams.values()) stream.sync(this.#full);
   }
 
   // ------------------------------------------------------------ effects
@@ -313,6 +316,7 @@ export class ControllerShell implements ControlHandler {
   }
 
   #drain(): void {
+    if (this.#options.mayAct?.() === false) return;
     const effects = this.#controller.take();
     for (const event of effects.events) this.#note(event);
     for (const cas of effects.cas) this.#write(cas);
@@ -336,9 +340,8 @@ export class ControllerShell implements ControlHandler {
   }
 
   #broadcast(change: Topology): void {
-    const full = (): Topology => this.#controller.topology();
-    for (const stream of this.#streams.values()) stream.sendTopology(change, full);
-    this.#options.onTopology(this.#announced ? change : full());
+    for (const stream of this.#streams.values()) stream.sendTopology(change, this.#full);
+    this.#options.onTopology(this.#announced ? change : this.#full());
     this.#announced = true;
   }
 
@@ -357,7 +360,7 @@ export class ControllerShell implements ControlHandler {
 
   #write(cas: CasEffect): void {
     this.#options.store.compareAndSwap(cas.changes, (answer) => {
-      this.#cas[answer.status] += 1;
+      this.#options.counts.cas[answer.status] += 1;
       if (this.#stopped) return;
       this.#controller.casResult(performance.now(), cas.tag, answer.status);
       this.#schedule();
@@ -374,7 +377,8 @@ export class ControllerShell implements ControlHandler {
 
   #note(event: ControllerEvent): void {
     const { event: name, level, ...fields } = event;
-    this.#events.set(name, (this.#events.get(name) ?? 0) + 1);
+    const { events } = this.#options.counts;
+    events.set(name, (events.get(name) ?? 0) + 1);
     this.#options.log[level](name, fields as LogFields);
     if (name === 'clusters_mixed') {
       const text = `the topology store is empty and the nodes disagree: ${String(event.reason)}`;

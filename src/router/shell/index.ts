@@ -2,5 +2,8 @@
 export { AddressChecks, type AddressTrouble } from './address-checks.ts';
 export { askHot } from './cluster-hot.ts';
 export { ClusterScrubs } from './cluster-scrubs.ts';
+export { ControlDesk, type Mandate } from './control-desk.ts';
 export { type ControllerCounts, ControllerShell, type NodeProtocol } from './controller-shell.ts';
+export { KnownTopology, routersChange } from './known-topology.ts';
+export { TopologyFeed } from './topology-feed.ts';
 export { TopologyWatchers } from './topology-watchers.ts';

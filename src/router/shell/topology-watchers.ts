@@ -4,7 +4,7 @@
  * once it has caught up it gets the newest full topology, which carries everything that it missed.
  */
 import { RingkeepError } from '../../common/errors.ts';
-import type { Topology } from '../../common/topology.ts';
+import type { RouterRecord, Topology } from '../../common/topology.ts';
 import type { EndSink, Peer, TopologyHandler, TopologyPush } from '../../wire/protocol/index.ts';
 
 /** Unread bytes from which on a watcher is behind. */
@@ -13,17 +13,26 @@ const NOT_READY_RETRY_MS = 200;
 
 interface Watcher {
   readonly push: TopologyPush;
+  /** Who it is, if it is a router. */
+  readonly router: RouterRecord | null;
   behind: boolean;
 }
 
 /** All who watch the topology at this router. */
 export class TopologyWatchers implements TopologyHandler {
   readonly #full: () => Topology | null;
+  readonly #onRouters: () => void;
   readonly #watchers = new Set<Watcher>();
 
-  /** `full` returns the newest whole topology, or null before the cluster is formed. */
-  constructor(full: () => Topology | null) {
+  /** `full` returns the newest whole topology, or null before the cluster is formed. `onRouters`: one has come or gone. */
+  constructor(full: () => Topology | null, onRouters: () => void = () => {}) {
     this.#full = full;
+    this.#onRouters = onRouters;
+  }
+
+  /** Returns the routers among them, the one that came last at the end. */
+  routers(): RouterRecord[] {
+    return [...this.#watchers].flatMap(({ router }) => router ?? []);
   }
 
   get watchers(): number {
@@ -31,16 +40,23 @@ export class TopologyWatchers implements TopologyHandler {
   }
 
   /** @throws RingkeepError NOT_READY before the cluster is formed */
-  onWatch(_peer: Peer, push: TopologyPush): EndSink {
+  onWatch({ hello }: Peer, push: TopologyPush): EndSink {
     const full = this.#full();
     if (full === null) {
       const details = { retryAfterMs: NOT_READY_RETRY_MS };
       throw new RingkeepError('NOT_READY', 'the cluster is not formed yet', 'not_applied', details);
     }
-    const watcher: Watcher = { push, behind: false };
+    const router = (hello.role === 'router' && hello.router) || null;
+    const watcher: Watcher = { push, router, behind: false };
     this.#watchers.add(watcher);
     push.send(full);
-    return { onEnd: () => this.#watchers.delete(watcher) };
+    if (router !== null) this.#onRouters();
+    return {
+      onEnd: () => {
+        this.#watchers.delete(watcher);
+        if (router !== null) this.#onRouters();
+      },
+    };
   }
 
   /** Sends a change to everybody who keeps up. */

@@ -1,6 +1,6 @@
 /**
  * The topology store inside a router, durable on this machine's disk: for clusters that live on one machine.
- * Owns its row format, group commit and what damage it can detect; the semantics are `TopologyTable`'s.
+ * Owns its row format and what damage it can detect; the semantics are `TopologyTable`'s.
  * INVARIANT: every batch is written with `sync: true` before anybody hears of it, so no memtable switch
  * leaves an unsynced log behind: `level-store.ts` has to flush, this does not. The directory is fsynced
  * after it: that keeps the name of a new log, and on macOS LevelDB's own fsync ends in the drive's cache.
@@ -16,20 +16,12 @@ import { crc32c } from '../../common/crc32c.ts';
 import type { DiskErrorCode } from '../../common/disk/disk.ts';
 import { isCorruption, type LevelDatabase, openLevel, toDiskError } from '../../common/disk/leveldb.ts';
 import { openDirectory } from '../../common/disk/node-disk.ts';
-import { assert, type ErrorCode, RingkeepError } from '../../common/errors.ts';
+import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import { hashBytes } from '../../common/native-hash.ts';
 import { checkDatabase, StoreDamage } from '../../common/tables/index.ts';
-import type { StoreChange, StoreEntry, StoreKey } from '../controller/index.ts';
-import {
-  type CasAnswer,
-  checkChanges,
-  isEntry,
-  type StoreCommit,
-  type StoreState,
-  type TopologyCallback,
-  type TopologyStore,
-  TopologyTable,
-} from './topology-store.ts';
+import type { StoreEntry, StoreKey } from '../controller/index.ts';
+import { decideAll, type Job, newestEntries, QueuedStore } from './queued-store.ts';
+import { isEntry, type StoreCommit, type StoreState, TopologyTable } from './topology-store.ts';
 
 const FORMAT = 1;
 const ROW_HEAD_BYTES = 16;
@@ -45,13 +37,6 @@ const SIZES = {
 interface Header {
   readonly storeId: string;
   readonly digest: string;
-}
-
-/** A waiting call: decided in its turn, told when its group is durable or has failed. */
-interface Job {
-  /** Returns the commit to be written, if any. */
-  decide(): StoreCommit | null;
-  settle(error: RingkeepError | null): void;
 }
 
 /** Told by the store. */
@@ -231,20 +216,17 @@ function restore(rows: readonly (readonly [Uint8Array, Uint8Array])[]): Restored
 }
 
 /** See the head of this file; made by `openEmbeddedTopologyStore`. */
-export class EmbeddedTopologyStore implements TopologyStore {
+export class EmbeddedTopologyStore extends QueuedStore {
   readonly #database: Rows;
   readonly #options: EmbeddedTopologyStoreOptions;
   /** Ahead of the disk by the group in flight; what a job reads from it is told after that group. */
   readonly #table: TopologyTable;
   readonly #hashes: Map<StoreKey, bigint>;
   #digest = 0n;
-  #waiting: Job[] = [];
-  #busy = false;
   #failure: RingkeepError | null = null;
-  #closing = false;
-  readonly #listeners = new Set<(commit: StoreCommit) => void>();
 
   constructor(database: Rows, restored: Restored, options: EmbeddedTopologyStoreOptions) {
+    super();
     this.#database = database;
     this.#options = options;
     this.#table = new TopologyTable(restored.state);
@@ -252,131 +234,34 @@ export class EmbeddedTopologyStore implements TopologyStore {
     for (const hash of this.#hashes.values()) this.#digest = BigInt.asUintN(64, this.#digest + hash);
   }
 
-  /** Random, made with the store. */
   get storeId(): string {
     return this.#table.storeId;
   }
 
-  load(done: TopologyCallback<StoreState>): void {
-    this.#enqueueRead(() => this.#table.state(), done);
-  }
-
-  read(keys: readonly StoreKey[], done: TopologyCallback<readonly StoreEntry[]>): void {
-    this.#enqueueRead(() => this.#table.read(keys), done);
-  }
-
-  compareAndSwap(changes: readonly StoreChange[], done: (answer: CasAnswer) => void): void {
-    checkChanges(changes);
-    let answer: CasAnswer | null = null;
-    this.#enqueue({
-      decide: () => {
-        const decided = this.#table.compareAndSwap(changes);
-        answer = decided.answer;
-        return decided.commit;
-      },
-      settle: (error) => {
-        if (error !== null) done({ status: 'unknown', error });
-        else if (answer !== null) done(answer);
-      },
+  /** Writes the commits of a group as one synced batch. */
+  protected async carryOut(group: readonly Job[]): Promise<readonly StoreCommit[]> {
+    if (this.#failure !== null) throw this.#failure;
+    const commits = decideAll(group, this.#table);
+    if (commits.length === 0) return commits;
+    await this.#database.write(this.#encode(commits)).catch((error: unknown) => {
+      this.#failure = toWriteError(error, 'write');
+      this.#options.onFailed?.(this.#failure);
+      throw this.#failure;
     });
+    return commits;
   }
 
-  watch(listener: (commit: StoreCommit) => void): () => void {
-    // Each watch is its own, also when two of them share a function.
-    const own = (commit: StoreCommit): void => listener(commit);
-    this.#listeners.add(own);
-    return () => this.#listeners.delete(own);
-  }
-
-  close(done: TopologyCallback<void>): void {
-    assert(!this.#closing, 'a topology store is closed once');
-    this.#enqueue({
-      decide: () => null,
-      settle: () => {
-        this.#database.close().then(
-          () => done(null),
-          (error: unknown) => done(toWriteError(error, 'close')),
-        );
-      },
+  protected release(): Promise<void> {
+    return this.#database.close().catch((error: unknown) => {
+      throw toWriteError(error, 'close');
     });
-    this.#closing = true;
-  }
-
-  #enqueueRead<T>(read: () => T, done: TopologyCallback<T>): void {
-    let result: T | undefined;
-    this.#enqueue({
-      decide: () => {
-        result = read();
-        return null;
-      },
-      settle: (error) => {
-        if (error === null) return done(null, result);
-        const text = 'the topology store cannot be read';
-        done(new RingkeepError(error.code, text, 'not_applied', { cause: error }));
-      },
-    });
-  }
-
-  #enqueue(job: Job): void {
-    if (this.#closing) {
-      const error = new RingkeepError('SHUTTING_DOWN', 'the topology store is closed');
-      queueMicrotask(() => job.settle(error));
-      return;
-    }
-    this.#waiting.push(job);
-    if (this.#busy) return;
-    this.#busy = true;
-    // At the end of the current event, so that all its calls share one fsync.
-    queueMicrotask(() => this.#startGroup());
-  }
-
-  /** Decides everything that waits, in order, and writes the commits among it as one synced batch. */
-  #startGroup(): void {
-    const group = this.#waiting;
-    this.#waiting = [];
-    if (group.length === 0) {
-      this.#busy = false;
-      return;
-    }
-    if (this.#failure !== null) {
-      this.#endGroup(group, [], this.#failure);
-      return;
-    }
-    const commits = group.map((job) => job.decide());
-    const batch = this.#encode(commits.filter((commit) => commit !== null));
-    const written = batch.length === 0 ? Promise.resolve() : this.#database.write(batch);
-    void written.then(
-      () => this.#endGroup(group, commits, null),
-      (error: unknown) => {
-        this.#failure = toWriteError(error, 'write');
-        this.#endGroup(group, [], this.#failure);
-        this.#options.onFailed?.(this.#failure);
-      },
-    );
-  }
-
-  #endGroup(
-    group: readonly Job[],
-    commits: readonly (StoreCommit | null)[],
-    error: RingkeepError | null,
-  ): void {
-    queueMicrotask(() => this.#startGroup());
-    for (const [at, job] of group.entries()) {
-      const commit = commits[at] ?? null;
-      if (commit !== null) for (const listener of [...this.#listeners]) listener(commit);
-      job.settle(error);
-    }
   }
 
   /**
    * Returns the rows that bring the disk to the state after `commits`: each key's newest row, and the header.
    */
   #encode(commits: readonly StoreCommit[]): Put[] {
-    const last = commits.at(-1);
-    if (last === undefined) return [];
-    const newest = new Map<StoreKey, StoreEntry>();
-    for (const { entries } of commits) for (const entry of entries) newest.set(entry.key, entry);
-    const rows = [...newest.values()].map((entry) => {
+    const rows = newestEntries(commits).map((entry) => {
       const rowKey = ENTRY_PREFIX + entry.key;
       const row = encodeRow(rowKey, entry.revision, entry.value);
       const hash = rowHash(rowKey, row);
@@ -385,7 +270,7 @@ export class EmbeddedTopologyStore implements TopologyStore {
       return { type: 'put' as const, key: Buffer.from(rowKey), value: row };
     });
     const header = { storeId: this.storeId, digest: toHex(this.#digest) } satisfies Header;
-    const row = encodeRow(HEADER_KEY, last.revision, header);
+    const row = encodeRow(HEADER_KEY, commits.at(-1)!.revision, header);
     return [...rows, { type: 'put', key: Buffer.from(HEADER_KEY), value: row }];
   }
 }

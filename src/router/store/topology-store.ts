@@ -1,6 +1,6 @@
 /**
  * The interface to where the topology lives, and its semantics as a pure table. Implementations:
- * `embedded-topology-store.ts` (one machine), the simulator's, and one on etcd may follow. It knows the shape
+ * `embedded-topology-store.ts` (one machine), `etcd-topology-store.ts` and the simulator's. It knows the shape
  * of an entry but none of the rules of a record: those are the controller's (`record-rules.ts`).
  * INVARIANT: commits are in one order, each all or nothing, and each gives the store the next revision. An
  * entry's own revision is chosen by its writer and only grows; entries are never deleted, so equal revisions
@@ -52,7 +52,8 @@ export interface TopologyStore {
   compareAndSwap(changes: readonly StoreChange[], done: (answer: CasAnswer) => void): void;
   /**
    * Tells every commit after this call, each once, in order; returns a function that ends it. To follow the
-   * store: watch, load, and skip the commits whose revision the loaded state has already.
+   * store: watch, load, and skip the commits whose revision the loaded state has already. Commits that another process has made,
+   * or whose outcome was unknown, may be told as one.
    */
   watch(listener: (commit: StoreCommit) => void): () => void;
   /** Finishes what was called before, then lets go of the storage. Later calls fail with SHUTTING_DOWN. */

@@ -4,7 +4,7 @@
  * stays undefined if none is that this version knows: who validates a request refuses it, and a replica ignores such a message.
  */
 import { MESSAGE_ITEMS_MAX, SESSION_MARKS_MAX, SALT_COPIES_MAX, PROBE_KEYS_MAX } from '../../common/limits.ts';
-import type { Replica } from '../../common/topology.ts';
+import type { Replica, RouterRecord } from '../../common/topology.ts';
 import type * as wire from '../protocol/index.ts';
 import { sizeOfPeerMessage, sizeOfReply, sizeOfRequest } from '../protocol/index.ts';
 import { libraryCodec } from './library-codec.ts';
@@ -48,10 +48,11 @@ function writeHello(writer: ProtoWriter, message: wire.Hello): void {
   writer.bytes(9, message.auth);
   writer.text(10, message.expectedNode);
   writer.text(11, message.storeId);
+  if (message.router) writer.element(12, routerRecordCodec.serialize(message.router));
 }
 export const welcomeCodec = { ...libraryCodec<wire.Welcome>('Welcome'), deserialize: (bytes: Buffer) => readWelcome(new ProtoReader(bytes), bytes.length) };
 function readWelcome(reader: ProtoReader, outer: number): wire.Welcome {
-  const message: Writable<wire.Welcome> = { protocol: 0, clusterId: '', role: '' as never, nodeId: '', boot: 0, partitions: 0, maxInFlight: 0, keyBytesMax: 0, valueBytesMax: 0, storeId: '' };
+  const message: Writable<wire.Welcome> = { protocol: 0, clusterId: '', role: '' as never, nodeId: '', boot: 0, partitions: 0, maxInFlight: 0, keyBytesMax: 0, valueBytesMax: 0, storeId: '', term: 0, standby: false };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.protocol = reader.uint();
     else if (field === 2) message.clusterId = reader.text();
@@ -63,11 +64,14 @@ function readWelcome(reader: ProtoReader, outer: number): wire.Welcome {
     else if (field === 8) message.keyBytesMax = reader.uint();
     else if (field === 9) message.valueBytesMax = reader.uint();
     else if (field === 10) message.storeId = reader.text();
+    else if (field === 11) message.term = reader.uint();
+    else if (field === 12) message.standby = reader.bool();
     else reader.skip();
   reader.leave(outer);
   return message;
 }
 export const failureCodec = libraryCodec<wire.Failure>('Failure');
+export const routerRecordCodec = libraryCodec<RouterRecord>('RouterRecord');
 
 function writeClientMessage(writer: ProtoWriter, message: wire.ClientMessage): void {
   if (message.hello) writer.element(1, helloCodec.serialize(message.hello));
@@ -92,14 +96,16 @@ function writeServerMessage(writer: ProtoWriter, message: wire.ServerMessage): v
   for (const item of message.replies) { const max = sizeOfReply(item), mark = writer.begin(2, max); writeReply(writer, item, max); writer.end(mark); }
   writer.bool(3, message.goaway);
   if (message.failure) writer.element(4, failureCodec.serialize(message.failure));
+  for (const item of message.routers ?? []) writer.element(5, routerRecordCodec.serialize(item));
 }
 function readServerMessage(reader: ProtoReader, outer: number): wire.ServerMessage {
-  const message: Writable<wire.ServerMessage> = { welcome: null, replies: [], goaway: false, failure: null };
+  const message: Writable<wire.ServerMessage> = { welcome: null, replies: [], goaway: false, failure: null, routers: [] };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.welcome = welcomeCodec.deserialize(reader.bytes());
     else if (field === 2) message.replies.push(readReply(reader, reader.enter()));
     else if (field === 3) message.goaway = reader.bool();
     else if (field === 4) message.failure = failureCodec.deserialize(reader.bytes());
+    else if (field === 5) (message.routers as unknown[]).push(routerRecordCodec.deserialize(reader.bytes()));
     else reader.skip();
   reader.leave(outer);
   return message;

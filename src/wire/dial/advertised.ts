@@ -42,7 +42,7 @@ export function checkOwnAddresses(own: OwnAddresses, told: boolean): void {
   if (own.advertiseClient !== undefined) checkTold('--advertise-client', own.advertiseClient);
   if (told && own.advertise === undefined && isWildcard(parseAddress(own.listen, { listen: true }).host)) {
     const text = `--listen ${own.listen} is a wildcard, to which nobody can connect; say --advertise HOST:PORT`;
-    throw new RingkeepError('INVALID_ARGUMENT', `${text}, by which nodes and routers reach this node`);
+    throw new RingkeepError('INVALID_ARGUMENT', `${text}, by which nodes and routers reach this process`);
   }
 }
 

@@ -262,8 +262,9 @@ export const grpcConnector: Connector = {
       messageItems: 1,
     };
     return connection.exchange('attach', upload, (message) => {
-      const { topology, seals, prepares, addressCheck } = message;
-      if (topology || addressCheck || seals.length + prepares.length > 0) handlers.onMessage(message);
+      const { topology, seals, prepares, addressCheck, routers = [] } = message;
+      if (topology || addressCheck || seals.length + prepares.length + routers.length > 0)
+        handlers.onMessage(message);
     });
   },
 

@@ -1,6 +1,6 @@
 /** The end of a connection that dials: addresses, channels, streams and unary calls. */
 export * from './address.ts';
-export { advertisedLoopback, checkOwnAddresses } from './advertised.ts';
+export { advertisedLoopback, checkOwnAddresses, isWildcard } from './advertised.ts';
 export { FAILURE_TRAILER } from './channel.ts';
 export { grpcConnector } from './connections.ts';
 export { checkListen, serverCredentials } from './credentials.ts';

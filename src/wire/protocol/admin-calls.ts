@@ -40,6 +40,8 @@ export const ADMIN_CALLS = {
   hot: { field: 'limit', isLongRead: true },
   /** Begins a scrub, or asks how one stands; resolves at once with what is known. INVALID_ARGUMENT for a run that is not known. */
   scrub: { since: SCRUB_PROTOCOL },
+  /** Has the controller move the topology to another store; resolves once it is there. */
+  moveTopology: { ifUnhandled: 'a node keeps no topology store: ask a router' },
 } as const satisfies { [Name in keyof Rpcs]?: AdminCall };
 
 type Calls = typeof ADMIN_CALLS;
@@ -78,5 +80,7 @@ export type AdminHandlerFor<Caller> = Omit<Handlers<Caller>, Optional> &
 export type AckChange = Fields<'setAck'>;
 /** What is asked for of moves; what an order does not need is left out. */
 export type MovesCall = Fields<'moves'>;
+/** Where the topology is to go, and whether that is only to be checked. */
+export type TopologyMove = Fields<'moveTopology'>;
 /** `run` 0 begins one of these partitions, or of all; another tells how that one stands. */
 export type ScrubOrder = Fields<'scrub'>;

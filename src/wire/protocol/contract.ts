@@ -92,7 +92,7 @@ export interface Opening {
 /** Parts of a NodeMessage or ControllerMessage; what is left out is empty. */
 export type NodePart = Partial<Pick<NodeMessage, 'heartbeat' | 'sealReplies' | 'reports'>>;
 export type ControllerPart = Partial<
-  Pick<ControllerMessage, 'topology' | 'seals' | 'prepares' | 'addressCheck'>
+  Pick<ControllerMessage, 'topology' | 'seals' | 'prepares' | 'addressCheck' | 'routers'>
 >;
 
 export interface Attachment {
@@ -155,6 +155,9 @@ export interface ServerIdentity {
   readonly valueBytesMax: number;
   /** Of a router's topology store. */
   readonly storeId?: string;
+  /** Of a router: see `Welcome`. */
+  readonly term?: number;
+  readonly standby?: boolean;
   /** The highest protocol version that it speaks; default: PROTOCOL_MAX. */
   readonly protocolMax?: number;
 }

@@ -18,6 +18,8 @@ import type { ServerIdentity } from './contract.ts';
 import type { Hello, Welcome } from './messages.ts';
 
 const ROLES: readonly string[] = ['client', 'router', 'node'];
+/** It is passed on to every node and client. */
+const ROUTER_RECORD_LENGTH_MAX = 4_096;
 
 /** Builds a Hello of this build's versions, unless `protocolMax` is lower; what is left out is empty. */
 export function makeHello(fields: Partial<Hello> & Pick<Hello, 'role'>): Hello {
@@ -46,6 +48,8 @@ function checkShape(hello: Hello): void {
   if (hello.role === 'node' && hello.nodeId === '') {
     throw new RingkeepError('INVALID_ARGUMENT', 'hello: a node must say its id');
   }
+  if (hello.router && JSON.stringify(hello.router).length > ROUTER_RECORD_LENGTH_MAX)
+    throw new RingkeepError('INVALID_ARGUMENT', 'hello: the record of the router is too long');
   for (const id of [hello.clusterId, hello.nodeId, hello.incarnation, hello.expectedNode, hello.storeId]) {
     if (id.length > HELLO_ID_LENGTH_MAX)
       throw new RingkeepError('INVALID_ARGUMENT', 'hello: an id is too long');
@@ -97,6 +101,8 @@ export function answerHello(
     keyBytesMax: identity.keyBytesMax,
     valueBytesMax: identity.valueBytesMax,
     storeId: identity.storeId ?? '',
+    term: identity.term ?? 0,
+    standby: identity.standby ?? false,
   };
 }
 

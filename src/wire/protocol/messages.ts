@@ -5,7 +5,7 @@
  * is no second model to translate into.
  */
 import type { Outcome } from '../../common/errors.ts';
-import type { Topology, AckDefaults, MoveSettings, Membership, Replica } from '../../common/topology.ts';
+import type { Topology, AckDefaults, MoveSettings, RouterRecord, Membership, Replica } from '../../common/topology.ts';
 
 export type ReplicaState = 'follower' | 'leader' | 'learner' | 'damaged' | 'removed';
 /** The first message of every stream, from the side that opened it. */
@@ -21,6 +21,7 @@ export interface Hello {
   auth: Uint8Array; // empty for now
   expectedNode: string; // node id that the caller means to reach; empty: any
   storeId: string; // node to router: the topology store that it follows at present; empty: none
+  router?: RouterRecord | null; // of a router that watches the topology at another one
 }
 export interface Welcome {
   protocol: number;
@@ -33,6 +34,8 @@ export interface Welcome {
   keyBytesMax: number;
   valueBytesMax: number;
   storeId: string; // of a router's topology store
+  term?: number; // of a controller with a lease in etcd: a later controller has a higher one
+  standby?: boolean; // a router that is not the controller: it gives no orders on this stream
 }
 /** An operating error (src/common/errors.ts). */
 export interface Failure {
@@ -63,6 +66,7 @@ export interface ServerMessage {
   replies: Reply[];
   goaway: boolean; // no new requests please; open ones will be answered
   failure: Failure | null; // the stream ends after this
+  routers?: readonly RouterRecord[]; // from a router: all of them, after the welcome and when they change; none: as before
 }
 export type AckName = 'ACK_QUORUM' | 'ACK_LEADER' | 'ACK_ALL' | 'ACK_DEFAULT';
 export interface Request {
@@ -338,6 +342,7 @@ export interface ControllerMessage {
   seals: Seal[];
   prepares: Prepare[];
   addressCheck: AddressCheck | null;
+  routers?: readonly RouterRecord[]; // from a router that stands by: where the controller is, or may be
 }
 /** Told when it changes: what the router found at the address that the node registered with. */
 export interface AddressCheck {
@@ -507,6 +512,19 @@ export interface SnapshotChunk {
   checksum: number; // CRC32C over lengths, keys and values
   gone: boolean; // the view no longer exists: start again
 }
+export interface MoveTopologyRequest {
+  hello: Hello | null;
+  to: string; // embedded, or etcd://HOST:PORT[,HOST:PORT][/PREFIX]
+  onlyCheck: boolean; // nothing is moved
+}
+export interface MoveTopologyReply {
+  state: 'possible' | 'moved' | 'there'; // possible, moved, there (it was there before)
+  from: string;
+  to: string;
+  router: string; // that moves it
+  records: number;
+  copy: string; // where what was moved stays behind
+}
 export interface GiveUpRequest {
   hello: Hello | null;
   partitions: readonly number[];
@@ -600,6 +618,7 @@ export interface MoveChange {
   perNode?: number;
   lostAfterSeconds?: number;
   automatic?: boolean;
+  leaderZone?: string;
 }
 export interface MovesRequest {
   hello: Hello | null;
@@ -692,4 +711,5 @@ export interface Rpcs {
   moves: { request: MovesRequest; response: MovesReply };
   hot: { request: HotRequest; response: HotReply };
   giveUp: { request: GiveUpRequest; response: GiveUpReply };
+  moveTopology: { request: MoveTopologyRequest; response: MoveTopologyReply };
 }

@@ -157,9 +157,18 @@ export function sizeOfPeerMessage(message: PeerMessage): number {
   return size;
 }
 
+/** Estimates the encoded bytes of a list of routers. */
+export function sizeOfRouters(routers: Topology['routers'] = []): number {
+  let size = 0;
+  for (const { id, address, clientAddress, zone, store } of routers)
+    size += 40 + 3 * (id + address + clientAddress + zone + store).length;
+  return size;
+}
+
 /** Estimates the encoded bytes of a topology. */
 export function sizeOfTopology(topology: Topology): number {
-  let size = 104 + 3 * topology.clusterId.length;
+  let size = 108 + 3 * (topology.clusterId + (topology.moves?.leaderZone ?? '')).length;
+  size += sizeOfRouters(topology.routers);
   for (const { keyspace } of topology.acks?.keyspaces ?? []) size += 16 + 3 * keyspace.length;
   for (const node of topology.nodes) {
     const texts = node.id + node.incarnation + node.address + node.clientAddress + node.zone + node.reason;
@@ -176,7 +185,7 @@ export function sizeOfTopology(topology: Topology): number {
 
 /** Estimates the encoded bytes of a message to a node. */
 export function sizeOfControllerPart(part: ControllerPart): number {
-  let size = 16 + (part.topology ? sizeOfTopology(part.topology) : 0);
+  let size = 16 + (part.topology ? sizeOfTopology(part.topology) : 0) + sizeOfRouters(part.routers);
   for (const seal of part.seals ?? []) {
     size += 80 + 3 * (seal.replica.length + seal.reservationId.length);
     size += sizeOfReplicas(seal.voters) + sizeOfReplicas(seal.previousVoters);

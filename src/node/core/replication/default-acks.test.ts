@@ -2,9 +2,9 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { CoreBench } from '../../../../test/support/fixtures/core-bench.ts';
 import type { AckDefaults, AckLevel } from '../../../common/topology.ts';
+import { TopologyCache } from '../../../common/topology-cache.ts';
 import type { Request } from '../../../wire/protocol/messages.ts';
 import { decodeEntry } from '../state/entry.ts';
-import { TopologyCache } from '../topology-cache.ts';
 
 const HEAD = { clusterId: 'c', revision: 9, partitions: 1, replicationFactor: 3, nodes: [], records: [] };
 const ACKS: AckDefaults = {

@@ -6,7 +6,13 @@
  * Source: Hayashibara et al., The phi Accrual Failure Detector, SRDS 2004; phi with a logistic normal tail as in Akka.
  */
 import { assert } from '../../../common/errors.ts';
-import { HEARTBEAT_MS, PHI_THRESHOLD, PULSE_MS, SUSPECT_FLOOR_MS } from '../../../common/limits.ts';
+import {
+  FIRST_CONTACT_MS,
+  HEARTBEAT_MS,
+  PHI_THRESHOLD,
+  PULSE_MS,
+  SUSPECT_FLOOR_MS,
+} from '../../../common/limits.ts';
 
 const DETECTOR_DEFAULTS = {
   phiThreshold: PHI_THRESHOLD,
@@ -17,7 +23,7 @@ const DETECTOR_DEFAULTS = {
   /** A gap between ticks above this is our own stall. */
   stallMs: 150,
   /** A node that was never heard of is given this long. */
-  firstContactMs: 3_000,
+  firstContactMs: FIRST_CONTACT_MS,
   /** Intervals remembered per node. */
   window: 64,
 };

@@ -1,6 +1,6 @@
 /**
- * The newest topology a node has heard of: records by partition, nodes by id. Served and pushed to clients, so that the
- * data path needs no router (G10).
+ * The newest topology that a node or a router has heard of: records by partition, nodes by id. Served and pushed to clients, so that
+ * the data path needs no controller (G10).
  * INVARIANT: a record is replaced only by a newer one: a higher epoch, or the same epoch and a higher revision.
  */
 
@@ -11,8 +11,9 @@ import {
   type NodeRecord,
   noteNode,
   type PartitionRecord,
+  type RouterRecord,
   type Topology,
-} from '../../common/topology.ts';
+} from './topology.ts';
 
 /** Tells whether `candidate` is newer than `known`. A rebuilt topology store starts revisions again, at a higher epoch. */
 export function isNewer(candidate: PartitionRecord, known: PartitionRecord | undefined): boolean {
@@ -28,6 +29,7 @@ export function joined(before: Topology | null, change: Topology): Topology {
     ...change,
     acks: change.acks ?? before.acks ?? null,
     moves: change.moves ?? before.moves ?? null,
+    routers: change.routers?.length ? change.routers : (before.routers ?? []),
     nodes: [...before.nodes, ...change.nodes],
     records: [...before.records, ...change.records],
   };
@@ -36,13 +38,16 @@ export function joined(before: Topology | null, change: Topology): Topology {
 /** Merges pushed topologies by record. */
 export class TopologyCache {
   #clusterId = '';
-  #revision = 0;
+  /** The highest that was told. */
+  revision = 0;
   /** 0: no topology is known yet. */
   partitionCount = 0;
   #replicationFactor = 0;
   #acks = ACK_DEFAULTS;
   /** How replicas are moved. */
   moves = MOVE_SETTINGS;
+  /** Empty: there is only one. */
+  routers: readonly RouterRecord[] = [];
   #keyspaceAcks: ReadonlyMap<string, AckLevel> = new Map();
   readonly #nodes = new Map<string, NodeRecord>();
   readonly #records = new Map<number, PartitionRecord>();
@@ -72,7 +77,8 @@ export class TopologyCache {
       this.#keyspaceAcks = new Map(this.#acks.keyspaces.map(({ keyspace, ack }) => [keyspace, ack]));
     }
     if (topology.full || topology.moves) this.moves = topology.moves ?? MOVE_SETTINGS;
-    this.#revision = Math.max(this.#revision, topology.revision);
+    if (topology.full || topology.routers?.length) this.routers = topology.routers ?? [];
+    this.revision = Math.max(this.revision, topology.revision);
     for (const node of topology.nodes) noteNode(this.#nodes, node);
     const news: PartitionRecord[] = [];
     for (const record of topology.records) {
@@ -88,12 +94,13 @@ export class TopologyCache {
     if (this.partitionCount === 0) return null;
     return {
       clusterId: this.#clusterId,
-      revision: this.#revision,
+      revision: this.revision,
       partitions: this.partitionCount,
       replicationFactor: this.#replicationFactor,
       full: true,
       acks: this.#acks,
       moves: this.moves,
+      routers: this.routers,
       nodes: [...this.#nodes.values()],
       records: [...this.#records.values()].sort((a, b) => a.partition - b.partition),
     };

@@ -1,0 +1,69 @@
+/**
+ * The command `topology move`: has the controller move the topology between its embedded store and etcd. The router does all of it, so
+ * the command may be ended and given again at any time.
+ */
+import type { Command } from 'commander';
+import { RingkeepError } from '../../common/errors.ts';
+import { grpcConnector } from '../../wire/dial/index.ts';
+import { type MoveTopologyReply, makeHello } from '../../wire/protocol/index.ts';
+import { atCluster, type ClusterOptions, note, printResult, statusAt, withCluster } from '../shared/index.ts';
+
+interface MoveFlags extends ClusterOptions {
+  readonly to: string;
+  readonly dryRun: boolean;
+}
+
+/** Longer than a router waits for all steps together. */
+const MOVE_MS = 70_000;
+
+const HELP = `
+Reads and writes go on. For about four seconds nothing fails over. A router with etcd's certificates or user is started with them
+beforehand: see \`ringkeep router --help\`.
+
+Examples:
+  ringkeep topology move --to etcd://10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379 --dry-run
+  ringkeep topology move --to embedded
+`;
+
+function text({ state, from, to, router, records, copy }: MoveTopologyReply): string {
+  const at = (place: string): string => (place === 'embedded' ? `the embedded store of ${router}` : place);
+  if (state === 'there') return `The topology is in ${at(to)} already.`;
+  const what = `${records} records from ${at(from)} to ${at(to)}`;
+  if (state === 'possible') return `Nothing speaks against moving ${what}.`;
+  const next =
+    to === 'embedded'
+      ? `From now on, start ${router} without --topology, and other routers with --topology and the URL of ${router}.`
+      : `From now on, start all routers with --topology ${to}`;
+  return [`Moved ${what}.`, `A copy stays in ${copy}.`, next].join('\n');
+}
+
+async function move(flags: MoveFlags): Promise<void> {
+  // Only one router is asked for the move: whether a silent one has begun it, nobody knows.
+  const address = await atCluster(flags, (each, timeoutMs) => statusAt(each, timeoutMs).then(() => each));
+  const ask = (onlyCheck: boolean): Promise<MoveTopologyReply> =>
+    grpcConnector
+      .moveTopology(address, makeHello({ role: 'client' }), { to: flags.to, onlyCheck }, MOVE_MS)
+      .catch((error: RingkeepError) => {
+        if (error.code === 'VERSION_MISMATCH')
+          throw new RingkeepError(error.code, 'this router is too old to move the topology: update it');
+        if (!onlyCheck && error.outcome === 'unknown' && !flags.json)
+          note('Run the command again to finish the move.');
+        throw error;
+      });
+  let reply = await ask(true);
+  if (reply.state === 'possible' && !flags.dryRun) {
+    if (!flags.json) note(`Checked. Moving ${reply.records} records...`);
+    reply = await ask(false);
+  }
+  await printResult(flags, reply, text(reply));
+}
+
+/** Adds the command `topology`. */
+export function addTopologyCommand(program: Command): void {
+  const topology = program.command('topology').description('move the topology between a router and etcd');
+  withCluster(topology.command('move').description('move it while clients go on'))
+    .requiredOption('--to <place>', 'embedded, or etcd://HOST:PORT[,HOST:PORT...][/PREFIX]')
+    .option('--dry-run', 'only check whether it can be moved', false)
+    .addHelpText('after', HELP)
+    .action(move);
+}

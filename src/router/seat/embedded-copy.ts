@@ -1,0 +1,67 @@
+/** The embedded store in a router's directory: opening it, and putting another in its place. */
+import { join } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
+import { makeDataDirectory, NodeDisk } from '../../common/disk/node-disk.ts';
+import { RingkeepError } from '../../common/errors.ts';
+import type { Log } from '../../common/log.ts';
+import {
+  closeStore,
+  type EmbeddedTopologyStore,
+  type EmbeddedTopologyStoreOptions,
+  isDamage,
+  loadStore,
+  openEmbeddedTopologyStore,
+  type StoreState,
+} from '../store/index.ts';
+
+/** Its name in the directory. */
+export const STORE_NAME = 'topology';
+
+/** Returns where it is now. */
+function setAside(directory: string, why: string): string {
+  const aside = `${STORE_NAME}.${why}-${Date.now()}`;
+  const disk = new NodeDisk(directory);
+  disk.renameSync(STORE_NAME, aside);
+  disk.syncDirectorySync('');
+  return join(directory, aside);
+}
+
+/** Opens the store. A damaged one is set aside for an empty one, which the controller fills from the promises of the nodes. */
+export async function openStore(
+  directory: string,
+  log: Log,
+  options: EmbeddedTopologyStoreOptions,
+): Promise<EmbeddedTopologyStore> {
+  makeDataDirectory(directory);
+  const open = () => openEmbeddedTopologyStore(join(directory, STORE_NAME), options);
+  return open().catch((error: unknown) => {
+    if (!isDamage(error)) throw error;
+    const action = `set aside as ${setAside(directory, 'damaged')}; rebuilt from what the nodes know`;
+    log.error('damage_found', { kind: 'topology', file: STORE_NAME, problem: error.message, action });
+    return open();
+  });
+}
+
+/** @throws RingkeepError DAMAGED unless a copy has exactly the entries of its source */
+export function checkCopy(copy: StoreState, source: StoreState): void {
+  const plain = ({ entries }: StoreState): unknown => JSON.parse(JSON.stringify(Object.fromEntries(entries)));
+  if (!isDeepStrictEqual(plain(copy), plain(source)))
+    throw new RingkeepError('DAMAGED', 'the copy of the topology differs from its source; nothing was moved');
+}
+
+/** Makes a new store with these entries, beside which an earlier one stays, and reads it back. Resolves with its id. */
+export async function copyToEmbedded(directory: string, source: StoreState): Promise<string> {
+  makeDataDirectory(directory);
+  const path = join(directory, STORE_NAME);
+  if (new NodeDisk(directory).existsSync(STORE_NAME)) setAside(directory, 'before');
+  const written = await openEmbeddedTopologyStore(path);
+  const changes = [...source.entries.values()].map((entry) => ({ expectedRevision: 0, entry }));
+  const answer = await new Promise<{ error?: RingkeepError }>((resolve) =>
+    written.compareAndSwap(changes, (each) => resolve(each.status === 'unknown' ? each : {})),
+  );
+  await closeStore(written);
+  if (answer.error !== undefined) throw answer.error;
+  const read = await openEmbeddedTopologyStore(path);
+  checkCopy(await loadStore(read).finally(() => closeStore(read)), source);
+  return read.storeId;
+}

@@ -1,0 +1,68 @@
+/**
+ * Where a router has the topology from, as `--topology` says it, and the file `TOPOLOGY-AT`, which says where a move has put it since.
+ * INVARIANT: the file counts for more than the option where that names what the move has left: a router that is started as before
+ * goes on where the topology is.
+ */
+import { makeDataDirectory, NodeDisk } from '../../common/disk/node-disk.ts';
+import { RingkeepError } from '../../common/errors.ts';
+import { formatAddress, parseClusterUrl } from '../../wire/dial/index.ts';
+import { type EtcdUrl, formatEtcdUrl, isEtcdUrl, parseEtcdUrl } from '../../wire/etcd/index.ts';
+
+/** `router`: from the router that has the embedded store, or from any that follows it. */
+export type Place =
+  | { readonly kind: 'embedded' }
+  | { readonly kind: 'etcd'; readonly url: EtcdUrl }
+  | { readonly kind: 'router'; readonly addresses: readonly string[] };
+
+/** The store in the router's own directory. */
+export const EMBEDDED: Place = { kind: 'embedded' };
+const FILE = 'TOPOLOGY-AT';
+
+/** @throws RingkeepError INVALID_ARGUMENT */
+export function parsePlace(text: string): Place {
+  if (text.toLowerCase() === 'embedded') return EMBEDDED;
+  if (isEtcdUrl(text)) return { kind: 'etcd', url: parseEtcdUrl(text) };
+  if (text.startsWith('ringkeep://'))
+    return { kind: 'router', addresses: parseClusterUrl(text).map(formatAddress) };
+  const forms = 'embedded, etcd://HOST:PORT[,HOST:PORT...], or ringkeep://HOST:PORT for another router';
+  throw new RingkeepError('INVALID_ARGUMENT', `the place of the topology is ${forms}`);
+}
+
+/** Writes a place so that `parsePlace` reads it back. */
+export function formatPlace(place: Place): string {
+  if (place.kind === 'etcd') return formatEtcdUrl(place.url);
+  return place.kind === 'router' ? `ringkeep://${place.addresses.join(',')}` : 'embedded';
+}
+
+/** What the file says. */
+export interface Pointer {
+  readonly at: Place;
+  /** The store that the last move has made: by it this router knows that move in etcd's head for its own. */
+  readonly storeId: string;
+}
+
+/** Returns what the file in a directory says; null: there is none. @throws RingkeepError DAMAGED */
+export function readPointer(directory: string): Pointer | null {
+  const disk = new NodeDisk(directory);
+  if (!disk.existsSync(FILE)) return null;
+  try {
+    const { at, storeId } = JSON.parse(new TextDecoder().decode(disk.readSync(FILE)));
+    return { at: parsePlace(at), storeId: String(storeId) };
+  } catch (cause) {
+    const text = `${FILE} in ${directory} cannot be read: delete it, and say with --topology where the topology is`;
+    throw new RingkeepError('DAMAGED', text, 'not_applied', { cause });
+  }
+}
+
+/** Durable when it returns. @throws DiskError */
+export function writePointer(directory: string, { at, storeId }: Pointer): void {
+  const text = `${JSON.stringify({ at: formatPlace(at), storeId })}\n`;
+  makeDataDirectory(directory);
+  new NodeDisk(directory).replaceSync(FILE, Buffer.from(text));
+}
+
+/** Returns where a router begins. An option of the same kind as the file may name other members, and counts. */
+export function placeToStart(option: Place | undefined, pointer: Pointer | null): Place {
+  if (pointer === null) return option ?? EMBEDDED;
+  return option?.kind === pointer.at.kind ? option : pointer.at;
+}

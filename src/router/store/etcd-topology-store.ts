@@ -1,0 +1,168 @@
+/**
+ * The topology store in etcd, for clusters on several machines. It decides against a copy in memory, and commits each group by one
+ * transaction on condition that the head is still that of the copy (`etcd-keys.ts`). If it is not, it reads all and decides again.
+ * INVARIANT: nothing is answered from the copy without that transaction, reads neither.
+ * INVARIANT: a store with a term writes only while the controller's key is of that term; once it is not, or etcd holds another store
+ * or an older one than was seen, every call fails.
+ */
+import { randomBytes } from 'node:crypto';
+import { assert, RingkeepError } from '../../common/errors.ts';
+import {
+  createdAt,
+  type EtcdClient,
+  hasValue,
+  type KeyValue,
+  put,
+  range,
+  rangeBelow,
+} from '../../wire/etcd/index.ts';
+import { EtcdKeys, type Head, makeHead, type StoreMove } from './etcd-keys.ts';
+import { decideAll, type Job, newestEntries, QueuedStore } from './queued-store.ts';
+import { type StoreCommit, type StoreState, TopologyTable } from './topology-store.ts';
+
+/** Of one transaction, below what etcd allows unless it is told otherwise: 128 operations and 1.5 MiB. */
+export const TRANSACTION_LIMITS = { entries: 120, bytes: 1024 * 1024 };
+
+/** How it is opened. */
+export interface EtcdTopologyStoreOptions {
+  /** Of the controller that it writes for; absent: it writes whoever has the seat. */
+  readonly term?: number;
+  /** For one transaction. */
+  readonly timeoutMs: number;
+  /** Told once, when every further call will fail. */
+  readonly onLost?: (error: RingkeepError) => void;
+}
+
+/** Returns how many of `writes`, each a list of entries, fit into one transaction; the first one always counts. */
+export function fitting(writes: Iterable<readonly object[]>): number {
+  let [count, entries, bytes] = [0, 0, 0];
+  for (const write of writes) {
+    entries += write.length;
+    bytes += Buffer.byteLength(JSON.stringify(write));
+    if (count > 0 && (entries > TRANSACTION_LIMITS.entries || bytes > TRANSACTION_LIMITS.bytes)) break;
+    count += 1;
+  }
+  return count;
+}
+
+/** Opens the store below the client's prefix, or makes an empty one. Rejects as the client does, and with DAMAGED, FORMAT_TOO_NEW. */
+export async function openEtcdTopologyStore(
+  client: EtcdClient,
+  options: EtcdTopologyStoreOptions,
+): Promise<EtcdTopologyStore> {
+  const keys = new EtcdKeys(client.url.prefix);
+  const { text } = makeHead({ storeId: randomBytes(8).toString('hex'), revision: 0 });
+  const all = rangeBelow(keys.store);
+  const create = { compare: [createdAt(keys.head, 0)], success: [put(keys.head, text), all], failure: [all] };
+  const { found } = await client.txn(create, options.timeoutMs);
+  const head = keys.headIn(found)!;
+  if (head.move !== undefined) throw new RingkeepError('UNAVAILABLE', 'the topology in etcd is being moved');
+  return new EtcdTopologyStore(client, head, keys.stateIn(head, found), options);
+}
+
+/** See the head of this file; made by `openEtcdTopologyStore`. The client stays its caller's. */
+export class EtcdTopologyStore extends QueuedStore {
+  readonly #client: EtcdClient;
+  readonly #keys: EtcdKeys;
+  readonly #options: EtcdTopologyStoreOptions;
+  #head: Head;
+  #state: StoreState;
+  /** What others have written, or we without hearing of it, and watchers are still to be told. */
+  #untold: StoreCommit[] = [];
+  #lost: RingkeepError | null = null;
+  #stopWatch: (() => void) | null = null;
+
+  constructor(client: EtcdClient, head: Head, state: StoreState, options: EtcdTopologyStoreOptions) {
+    super();
+    this.#client = client;
+    this.#keys = new EtcdKeys(client.url.prefix);
+    this.#head = head;
+    this.#state = state;
+    this.#options = options;
+  }
+
+  get storeId(): string {
+    return this.#head.storeId;
+  }
+
+  override watch(listener: (commit: StoreCommit) => void): () => void {
+    // Any read finds out what has happened.
+    this.#stopWatch ??= this.#client.watch(this.#keys.store, () => this.read([], () => {}));
+    return super.watch(listener);
+  }
+
+  /**
+   * Writes the head anew, with a move or without: no earlier write whose outcome is unknown can take effect afterwards. Only while no
+   * call waits. Resolves with all entries as they are then.
+   */
+  async mark(move?: StoreMove): Promise<StoreState> {
+    for (;;) {
+      const { storeId, revision } = this.#head;
+      if (await this.#commit([], makeHead({ storeId, revision, ...(move && { move }) }))) return this.#state;
+    }
+  }
+
+  protected override groupSize(waiting: readonly Job[]): number {
+    const first = waiting.slice(0, TRANSACTION_LIMITS.entries);
+    return fitting(first.map(({ changes }) => changes));
+  }
+
+  protected async carryOut(group: readonly Job[]): Promise<readonly StoreCommit[]> {
+    for (;;) {
+      const table = new TopologyTable(this.#state);
+      const commits = decideAll(group, table);
+      const state = table.state();
+      if (!(await this.#commit(commits, commits.length === 0 ? null : makeHead(state)))) continue;
+      this.#state = state;
+      return [...this.#untold.splice(0), ...commits];
+    }
+  }
+
+  protected async release(): Promise<void> {
+    this.#stopWatch?.();
+  }
+
+  /** Resolves with whether the copy was up to date, and so all is written; else it is up to date now. */
+  async #commit(commits: readonly StoreCommit[], head: Head | null): Promise<boolean> {
+    if (this.#lost !== null) throw this.#lost;
+    const keys = this.#keys;
+    const { term, timeoutMs } = this.#options;
+    const compare = [hasValue(keys.head, this.#head.text)];
+    if (term !== undefined) compare.push(createdAt(keys.controller, term));
+    const success = newestEntries(commits).map((entry) => keys.putEntry(entry));
+    if (head !== null) success.push(put(keys.head, head.text));
+    const failure = [rangeBelow(keys.store), range(keys.controller)];
+    const { succeeded, found } = await this.#client.txn({ compare, success, failure }, timeoutMs);
+    if (succeeded) this.#head = head ?? this.#head;
+    else this.#catchUp(found);
+    return succeeded;
+  }
+
+  #catchUp(found: readonly KeyValue[]): void {
+    const { term } = this.#options;
+    const seat = found.find(({ key }) => key === this.#keys.controller);
+    if (term !== undefined && seat?.createRevision !== term) this.#lose(`term ${term} is over`);
+    const head = this.#keys.headIn(found);
+    if (head?.storeId !== this.storeId || head.move !== undefined)
+      this.#lose('etcd holds another topology now');
+    if (head.revision < this.#head.revision)
+      this.#lose(
+        `the topology in etcd has gone back from revision ${this.#head.revision} to ${head.revision}`,
+      );
+    assert(head.text !== this.#head.text, 'a transaction fails for a reason');
+    const state = this.#keys.stateIn(head, found);
+    const entries = [...state.entries.values()].filter(
+      ({ key, revision }) => revision !== this.#state.entries.get(key)?.revision,
+    );
+    if (entries.length > 0 && this.#stopWatch !== null)
+      this.#untold.push({ revision: head.revision, entries });
+    this.#head = head;
+    this.#state = state;
+  }
+
+  #lose(why: string): never {
+    this.#lost = new RingkeepError('UNAVAILABLE', why);
+    this.#options.onLost?.(this.#lost);
+    throw this.#lost;
+  }
+}

@@ -1,0 +1,173 @@
+/**
+ * Calls to an etcd of several members. One member is asked until it fails; then all are asked at once, and the first that can read is the
+ * next. So a member that is cut off costs one time limit, wherever it stands in the list.
+ * INVARIANT: a call that may have reached etcd is not repeated here, unless etcd has refused its token.
+ */
+import { RingkeepError } from '../../common/errors.ts';
+import { type EtcdTls, Member } from './member.ts';
+import type { MethodName } from './methods.ts';
+import { below, type KeyValue, range, type Transaction, type TransactionResult } from './transactions.ts';
+import type { EtcdUrl } from './url.ts';
+
+/** How etcd lets this process in. */
+export interface EtcdAccess {
+  /** Asked for every new connection, so that renewed files are taken up. With it, TLS is spoken whatever the URL says. */
+  readonly tls?: () => EtcdTls;
+  readonly user?: { readonly name: string; readonly password: string };
+}
+
+interface TxnResponse {
+  readonly header: { readonly revision: number };
+  readonly succeeded: boolean;
+  readonly responses: readonly { readonly range: { readonly kvs: readonly KeyValue[] } | null }[];
+}
+
+/** etcd hashes a password slowly, on purpose. */
+const LOGIN_MS = 3_000;
+const WATCH_AGAIN_MS = 250;
+/** Its codes do not tell these from other refusals. */
+const STALE_TOKEN = /invalid auth token|revision (of auth store|in header) is old|user name is empty/;
+
+/** A client. All calls reject with RingkeepError: INVALID_ARGUMENT where etcd says no, DISK_FULL, UNAVAILABLE, CLOSED. */
+export class EtcdClient {
+  readonly url: EtcdUrl;
+  readonly #access: EtcdAccess;
+  readonly #members = new Set<Member>();
+  #member: Promise<Member> | null = null;
+  #token: Promise<string> | null = null;
+  #isClosed = false;
+
+  constructor(url: EtcdUrl, access: EtcdAccess = {}) {
+    this.url = url;
+    this.#access = access;
+  }
+
+  async txn(transaction: Transaction, timeoutMs: number): Promise<TransactionResult> {
+    const { header, succeeded, responses } = await this.#call<TxnResponse>('txn', transaction, timeoutMs);
+    return {
+      succeeded,
+      revision: header.revision,
+      found: responses.flatMap((each) => each.range?.kvs ?? []),
+    };
+  }
+
+  /** Makes a lease; resolves with its time to live, s, which etcd may have made longer. */
+  async grant(id: number, seconds: number, timeoutMs: number): Promise<number> {
+    return (await this.#call<{ ttl: number }>('grant', { id, ttl: seconds }, timeoutMs)).ttl;
+  }
+
+  /** Renews a lease; resolves with its time to live, s, or with 0 if it is over. */
+  async keepAlive(id: number, timeoutMs: number): Promise<number> {
+    return Math.max(0, (await this.#call<{ ttl: number }>('keepAlive', { id }, timeoutMs)).ttl);
+  }
+
+  /** Ends a lease and its keys. */
+  async revoke(id: number, timeoutMs: number): Promise<void> {
+    await this.#call('revoke', { id }, timeoutMs);
+  }
+
+  /**
+   * Tells that keys below `folder` may have changed, also after every gap, until the function that it returns is called. A watch at
+   * a member that is cut off is silent until another call finds that out.
+   */
+  watch(folder: string, onNews: () => void): () => void {
+    let isOver = false;
+    let cancel = (): void => {};
+    const again = (): void => {
+      if (!isOver && !this.#isClosed) setTimeout(() => void open(), WATCH_AGAIN_MS).unref();
+    };
+    const open = async (): Promise<void> => {
+      try {
+        const member = await this.#find(LOGIN_MS);
+        const token = await this.#login(member);
+        if (!this.#members.has(member)) return again();
+        if (!isOver) cancel = member.watch({ create: below(folder) }, token, onNews, again);
+      } catch {
+        again();
+      }
+    };
+    void open();
+    return () => {
+      isOver = true;
+      cancel();
+    };
+  }
+
+  /** Ends all calls. */
+  close(): void {
+    this.#isClosed = true;
+    for (const member of this.#members) this.#drop(member);
+  }
+
+  async #call<Response>(name: MethodName, request: object, timeoutMs: number): Promise<Response> {
+    const found = this.#find(timeoutMs);
+    const member = await found;
+    const ask = async (token: string): Promise<Response> => {
+      if (!this.#members.has(member))
+        throw new RingkeepError('UNAVAILABLE', `etcd at ${member.address} was given up`);
+      return member.call<Response>(name, request, token, Date.now() + timeoutMs);
+    };
+    try {
+      const login = this.#login(member);
+      return await ask(await login).catch(async (error: RingkeepError) => {
+        if (this.#access.user === undefined || !STALE_TOKEN.test(error.message)) throw error;
+        if (this.#token === login) this.#token = null;
+        return ask(await this.#login(member));
+      });
+    } catch (error) {
+      if ((error as RingkeepError).code === 'UNAVAILABLE' && this.#member === found) {
+        this.#member = null;
+        this.#drop(member);
+      }
+      throw error;
+    }
+  }
+
+  #find(timeoutMs: number): Promise<Member> {
+    if (this.#isClosed) return Promise.reject(new RingkeepError('CLOSED', 'the client of etcd is closed'));
+    this.#member ??= this.#race(timeoutMs).catch((error: unknown) => {
+      this.#member = null;
+      throw error;
+    });
+    return this.#member;
+  }
+
+  /** A refusal is an answer too: the call itself will tell of it. */
+  async #race(timeoutMs: number): Promise<Member> {
+    const tls = this.#access.tls?.() ?? (this.url.isSecure ? {} : null);
+    const members = this.url.members.map((address) => new Member(address, tls));
+    const probe = { success: [range(`${this.url.prefix}/`)] };
+    const tries = members.map(async (member) => {
+      this.#members.add(member);
+      await member.call('txn', probe, '', Date.now() + timeoutMs).catch((error: RingkeepError) => {
+        if (error.code === 'UNAVAILABLE') throw error;
+      });
+      return member;
+    });
+    const first = await Promise.any(tries).catch(({ errors }: AggregateError) => errors as RingkeepError[]);
+    for (const member of members) if (member !== first) this.#drop(member);
+    if (first instanceof Member) return first;
+    const reasons = first.map(({ message }) => message.replace('UNAVAILABLE: ', ''));
+    throw new RingkeepError('UNAVAILABLE', reasons.join('; '));
+  }
+
+  #drop(member: Member): void {
+    this.#members.delete(member);
+    member.close();
+  }
+
+  /** Resolves with the token; it is empty without a user, and where etcd asks for none. */
+  #login(member: Member): Promise<string> {
+    const { user } = this.#access;
+    if (user === undefined || !this.#members.has(member)) return Promise.resolve('');
+    this.#token ??= member.call<{ token: string }>('authenticate', user, '', Date.now() + LOGIN_MS).then(
+      ({ token }) => token,
+      (error: RingkeepError) => {
+        if (error.message.includes('authentication is not enabled')) return '';
+        this.#token = null;
+        throw error;
+      },
+    );
+    return this.#token;
+  }
+}

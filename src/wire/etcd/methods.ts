@@ -1,0 +1,70 @@
+/**
+ * The calls of etcd's API, version 3, that Ringkeep makes, with those fields of their messages that it uses. Keys and values are
+ * declared as strings, which travel as bytes do: ours are all text.
+ */
+import protobuf from 'protobufjs/light.js';
+
+/** By message, fields as `[repeated] type name number`. Enums are declared as numbers. */
+const MESSAGES: Readonly<Record<string, readonly string[]>> = {
+  Empty: [],
+  Header: ['int64 revision 3'],
+  KeyValue: ['string key 1', 'int64 createRevision 2', 'string value 5', 'int64 lease 6'],
+  Range: ['string key 1', 'string rangeEnd 2'],
+  RangeResponse: ['repeated KeyValue kvs 2'],
+  Put: ['string key 1', 'string value 2', 'int64 lease 3'],
+  Compare: ['int32 result 1', 'int32 target 2', 'string key 3', 'int64 createRevision 5', 'string value 7'],
+  RequestOp: ['Range range 1', 'Put put 2', 'Range erase 3'],
+  ResponseOp: ['RangeResponse range 1'],
+  TxnRequest: ['repeated Compare compare 1', 'repeated RequestOp success 2', 'repeated RequestOp failure 3'],
+  TxnResponse: ['Header header 1', 'bool succeeded 2', 'repeated ResponseOp responses 3'],
+  LeaseGrantRequest: ['int64 ttl 1', 'int64 id 2'],
+  LeaseRequest: ['int64 id 1'],
+  LeaseResponse: ['int64 ttl 3'],
+  WatchRequest: ['Range create 1'],
+  AuthenticateRequest: ['string name 1', 'string password 2'],
+  AuthenticateResponse: ['string token 2'],
+};
+
+const METHODS = {
+  txn: ['KV/Txn', 'TxnRequest', 'TxnResponse'],
+  grant: ['Lease/LeaseGrant', 'LeaseGrantRequest', 'LeaseResponse'],
+  keepAlive: ['Lease/LeaseKeepAlive', 'LeaseRequest', 'LeaseResponse'],
+  revoke: ['Lease/LeaseRevoke', 'LeaseRequest', 'Empty'],
+  watch: ['Watch/Watch', 'WatchRequest', 'Empty'],
+  authenticate: ['Auth/Authenticate', 'AuthenticateRequest', 'AuthenticateResponse'],
+} as const;
+
+/** The name of a call. */
+export type MethodName = keyof typeof METHODS;
+
+/** A call as grpc-js takes it: its path, and its codecs. */
+export type EtcdMethod<Response> = [string, (request: object) => Buffer, (bytes: Buffer) => Response];
+
+let root: protobuf.Root | undefined;
+
+function describe(fields: readonly string[]): protobuf.IType {
+  const entries = fields.map((field) => {
+    const [id, name, type, rule] = field.split(' ').reverse();
+    return [name, { id: Number(id), type, rule }];
+  });
+  return { fields: Object.fromEntries(entries) };
+}
+
+/** Returns a call. A field that is given is sent also where it is zero, as the members of etcd's oneofs have to be. */
+export function etcdMethod<Response>(name: MethodName): EtcdMethod<Response> {
+  root ??= protobuf.Root.fromJSON({
+    nested: Object.fromEntries(
+      Object.entries(MESSAGES).map(([message, fields]) => [
+        message,
+        { ...describe(fields), edition: 'proto2' },
+      ]),
+    ),
+  });
+  const [path, requestName, responseName] = METHODS[name];
+  const [request, response] = [root.lookupType(requestName), root.lookupType(responseName)];
+  return [
+    `/etcdserverpb.${path}`,
+    (message) => Buffer.from(request.encode(request.fromObject(message)).finish()),
+    (bytes) => response.toObject(response.decode(bytes), { longs: Number, defaults: true }) as Response,
+  ];
+}
