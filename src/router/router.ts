@@ -68,6 +68,8 @@ export interface RunningRouter {
 
 /** A node tells at once how a scrub stands, and what it is asked for. */
 const ADMIN_ASK_MS = 3_000;
+/** A read fails while etcd elects its leader, and a failover may be waiting for it. */
+const STORE_RETRY_MS = 100;
 
 /** Nobody is ever told a wildcard. */
 function tellable(address: string | undefined): string {
@@ -143,7 +145,8 @@ class Router {
   }
 
   #makeDesk(): ControlDesk {
-    const { surroundings, controller: options = {} } = this.#options;
+    const { surroundings } = this.#options;
+    const options = { storeRetryMs: STORE_RETRY_MS, ...this.#options.controller };
     const random = createRandom(surroundings?.seed ?? randomInt(2 ** 47));
     return new ControlDesk({
       makeController: () => new Controller({ random, bootstrap: this.#settings.bootstrap, options }),

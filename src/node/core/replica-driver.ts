@@ -237,6 +237,7 @@ export class ReplicaDriver {
     this.#endReads();
     this.replica.stepDown(reason);
     this.follower.endInstall(reason);
+    this.follower.noteDropped();
     this.scrubs.close();
     this.replica.machine.close();
   }

@@ -21,13 +21,13 @@ import { type Context, emit, hasReplica, type PartitionState } from './state/ind
 /** Takes the next step of a partition whose record is not being written or read. */
 export function stepPartition(context: Context, state: PartitionState, now: number): void {
   const { record } = state;
-  if (record === null || state.rebuilding) return stepRebuild(context, state);
+  if (record === null || state.rebuilding) return stepRebuild(context, state, now);
   if (isContradicted(state) || isContradictedByReplicas(context, state)) {
     if (state.verifiedRevision !== record.revision)
       return context.store.read([`partition/${state.partition}`]);
     emit(context, 'error', 'store_has_forgotten', { partition: state.partition, epoch: record.epoch });
     state.rebuilding = true;
-    stepRebuild(context, state);
+    stepRebuild(context, state, now);
     return;
   }
   const problem = record.leader === null ? '' : leaderProblem(context, state, now);

@@ -16,6 +16,7 @@ import {
   range,
   rangeBelow,
 } from '../../wire/etcd/index.ts';
+import { describe } from '../../wire/protocol/index.ts';
 import { EtcdKeys, type Head, makeHead, type StoreMove } from './etcd-keys.ts';
 import { decideAll, type Job, newestEntries, QueuedStore } from './queued-store.ts';
 import { type StoreCommit, type StoreState, TopologyTable } from './topology-store.ts';
@@ -132,7 +133,12 @@ export class EtcdTopologyStore extends QueuedStore {
     const success = newestEntries(commits).map((entry) => keys.putEntry(entry));
     if (head !== null) success.push(put(keys.head, head.text));
     const failure = [rangeBelow(keys.store), range(keys.controller)];
-    const { succeeded, found } = await this.#client.txn({ compare, success, failure }, timeoutMs);
+    const { succeeded, found } = await this.#client
+      .txn({ compare, success, failure }, timeoutMs)
+      .catch((error: RingkeepError) => {
+        // An etcd that is full, or says no, would say so again: a controller must not pause leaders for writes that cannot follow.
+        throw error.code === 'UNAVAILABLE' ? error : this.#lose(describe(error));
+      });
     if (succeeded) this.#head = head ?? this.#head;
     else this.#catchUp(found);
     return succeeded;

@@ -231,6 +231,20 @@ export class Follower {
     if (lost > 0) this.#replica.event('warn', 'leader_writes_lost', { lost });
   }
 
+  /**
+   * The replica is dropped. If it never heard of an epoch after its own, no failover has waited for its answer, and what it had
+   * acknowledged without a commit is as good as lost.
+   */
+  noteDropped(): void {
+    const { log, meta } = this.#replica;
+    if (meta.promiseEpoch !== meta.ledEpoch) return;
+    const open = Array.from(
+      { length: log.lastIndex - log.commitIndex },
+      (_, n) => log.at(log.lastIndex - n)!,
+    );
+    this.#noteLost(open, () => false);
+  }
+
   onConfirm(leader: ReplicaName, epoch: number, confirm: Confirm): void {
     const { meta } = this.#replica;
     if (epoch > meta.promiseEpoch) return;

@@ -45,6 +45,30 @@ describe('a replica among others', () => {
     expect(bench.outcome('a', waiting)).toBe('NOT_LEADER');
   });
 
+  it.each([
+    { when: 'it was cut off from the failover', isSealed: false, counted: [1] },
+    { when: 'the failover had its answer', isSealed: true, counted: [] },
+  ])(
+    'counts an open acknowledgement of a replica that is dropped, or not: $when',
+    ({ isSealed, counted }) => {
+      const bench = threeNodes();
+      const [a, b, c] = bench.trio;
+      bench.advance(200);
+      bench.cut.add('a');
+      const acknowledged = bench.put('a', { sequence: 1, ack: 'ACK_LEADER' });
+      bench.pump();
+      expect(bench.outcome('a', acknowledged)).toBe('leader');
+      bench.lead('b', 2, isSealed ? [a, b, c] : [b, c], 0, [b, c]);
+      const voters = [b.nameOf(0), c.nameOf(0)];
+      const leader = { replica: voters[0]!.id, node: 'b', boot: b.boot };
+      bench.push({ epoch: 3, configuration: 2, voters, leader, led: true, established: true }, [a]);
+      expect(a.eventNames).toContain('replica_dropped');
+      expect(a.events.filter(({ event }) => event === 'leader_writes_lost').map(({ lost }) => lost)).toEqual(
+        counted,
+      );
+    },
+  );
+
   it('leads again after a power cut that leaves every node full of entries nobody knows to be committed', () => {
     const bench = threeNodes();
     for (let sequence = 1; sequence <= 100; sequence++) {

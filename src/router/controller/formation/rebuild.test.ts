@@ -43,7 +43,7 @@ describe('a store that has lost everything', () => {
     expect(controller.status().partitions[0]).toMatchObject({
       phase: 'rebuilding',
       unavailable: expect.stringMatching(
-        /^fenced until rebuilt: 1 of 2 voters heard of; waiting for n\d, n\d$/,
+        /^fenced until rebuilt: 1 of 2 voters heard of; waiting for n\d, n\d; start them, or mend the network to them$/,
       ),
     });
     cluster.node('n3').restart();

@@ -17,6 +17,9 @@ import {
   sameSet,
 } from '../state/index.ts';
 
+/** Nodes that run have all been heard by then: what is still missing needs a person. */
+const TELL_AFTER_MS = 5_000;
+
 /** A promise or a record that once was in a store: at `epoch` these sets were reserved. */
 interface Evidence {
   readonly epoch: number;
@@ -122,13 +125,17 @@ function find(
     const have = set.length - silent.length;
     if (have >= quorumSize(set.length)) continue;
     const nodes = silent.map((replica) => replica.node).join(', ');
-    return `${have} of ${quorumSize(set.length)} ${name} heard of; waiting for ${nodes}`;
+    const canCome = have + silent.filter((replica) => !isLost(replica)).length >= quorumSize(set.length);
+    const action = canCome
+      ? 'start them, or mend the network to them'
+      : 'too many of their replicas are lost: restore a newer backup of the topology store';
+    return `${have} of ${quorumSize(set.length)} ${name} heard of; waiting for ${nodes}; ${action}`;
   }
   return { voters, previousVoters, configuration };
 }
 
 /** One step of a fenced partition: writes the rebuilt record once enough has been heard, else says what is missing. */
-export function stepRebuild(context: Context, state: PartitionState): void {
+export function stepRebuild(context: Context, state: PartitionState, now: number): void {
   const { partition } = state;
   const heard = reportsOf(context, partition);
   const records = state.record === null ? state.hearsay : [...state.hearsay, state.record];
@@ -136,8 +143,12 @@ export function stepRebuild(context: Context, state: PartitionState): void {
   const found = find(evidence, heard, (replica) => context.nodes.health(partition, replica) === 'lost');
   if (typeof found === 'string') {
     state.unavailable = `fenced until rebuilt: ${found}`;
-    return;
+    state.fenced ??= { since: now, told: '' };
+    if (now - state.fenced.since < TELL_AFTER_MS || state.fenced.told === found) return;
+    state.fenced.told = found;
+    return emit(context, 'error', 'partition_fenced', { partition, reason: found });
   }
+  state.fenced = null;
   const epoch = Math.max(state.promiseHeard, ...evidence.map((one) => one.epoch)) + 1;
   const revisions = records.map((record) => record.revision);
   const next: PartitionRecord = {

@@ -58,6 +58,8 @@ export class PartitionState {
   /** Record revision that a fresh read has confirmed although promises contradict it. */
   verifiedRevision = 0;
   rebuilding = false;
+  /** Since when a rebuild has lacked evidence, and what was last logged of that. */
+  fenced: { readonly since: number; told: string } | null = null;
   /** Records of this partition known from elsewhere: nodes' topologies, a store that went back. Newest by epoch. */
   hearsay: PartitionRecord[] = [];
   /** The reservation was found, not made, at the start: it is not joined (a restored store may have forgotten its leader). */

@@ -1,0 +1,106 @@
+import { expect, it, onTestFinished } from 'vitest';
+import { topologyOf } from '../../../test/support/fixtures/router.ts';
+import { listen, until } from '../../../test/support/fixtures/wire.ts';
+import { silentLog } from '../../common/log.ts';
+import type { RouterRecord } from '../../common/topology.ts';
+import {
+  type ControlPush,
+  makeHello,
+  type NodeMessage,
+  type ServerIdentity,
+} from '../../wire/protocol/index.ts';
+import { ControllerLinks } from './controllers.ts';
+
+/** A router that says what the test has it say. */
+async function routerOf(id: string, identity: Partial<ServerIdentity>) {
+  const streams = new Set<ControlPush>();
+  const heard: NodeMessage[] = [];
+  const server = await listen(
+    {
+      control: {
+        onAttach: (_peer, _opening, push) => {
+          streams.add(push);
+          return { onMessage: (message) => heard.push(message), onEnd: () => streams.delete(push) };
+        },
+      },
+    },
+    { identity: { role: 'router', nodeId: id, storeId: 'store', ...identity } },
+  );
+  onTestFinished(() => server.kill());
+  const { address } = server;
+  const record: RouterRecord = {
+    id,
+    address,
+    clientAddress: address,
+    zone: '',
+    pid: 1,
+    controller: false,
+    store: 'etcd://e:1',
+    protocol: 5,
+  };
+  const tell = (revision: number) => [...streams][0]!.send({ topology: topologyOf([], [], revision) });
+  return { server, streams, heard, record, tell };
+}
+
+function linksTo(routers: readonly string[]) {
+  const obeyed: number[] = [];
+  const register = {
+    address: '',
+    clientAddress: '',
+    zone: '',
+    pid: 1,
+    admittedBoot: 0,
+    runs: [],
+    durableLsn: 0,
+    joins: false,
+  };
+  const links = new ControllerLinks({ routers }, silentLog, {
+    hello: () => makeHello({ role: 'node', nodeId: 'n1' }),
+    opening: () => ({ register, reports: [], topology: null }),
+    heartbeat: (sequence) => ({
+      sequence,
+      draining: false,
+      diskBytes: 0,
+      diskFull: false,
+      durableLsn: 0,
+      figures: [],
+    }),
+    welcomed: () => true,
+    message: ({ topology }) => obeyed.push(topology!.revision),
+    refused: () => {},
+  });
+  onTestFinished(() => links.stop());
+  return { links, obeyed };
+}
+
+it('refuses a controller while one of a later term is attached, and not once that has gone', async () => {
+  const [old, present] = [await routerOf('r1', { term: 5 }), await routerOf('r2', { term: 9 })];
+  const { obeyed } = linksTo([old.server.address, present.server.address]);
+  await until(() => old.streams.size + present.streams.size === 2, 'both are attached');
+  present.tell(1);
+  await until(() => obeyed.length === 1, 'the later one is obeyed');
+  const [refused] = old.streams;
+  old.tell(2);
+  await until(() => !old.streams.has(refused!), 'the stream of the earlier one is ended');
+  present.server.kill();
+  await until(() => old.streams.size === 1, 'it attaches again');
+  old.tell(3);
+  await until(() => obeyed.length === 2, 'the earlier one is obeyed');
+  expect(obeyed).toEqual([1, 3]);
+});
+
+it('attaches once to each router that it is told of, until it is not told any more', async () => {
+  const [given, told] = [await routerOf('r1', { standby: true }), await routerOf('r2', { term: 1 })];
+  const { links } = linksTo([given.server.address.replace('127.0.0.1', 'localhost')]);
+  await until(() => given.streams.size === 1, 'the given one is attached');
+  expect(links.attached).toBe(false);
+  [...given.streams][0]!.send({ routers: [given.record, told.record] });
+  await until(() => links.attached, 'the controller is attached');
+  links.send({ reports: [] });
+  links.heartbeat();
+  await until(() => told.heard.length === 2 && given.heard.length > 0, 'both have heard');
+  expect(given.heard).toMatchObject([{ heartbeat: { sequence: 1 } }]);
+  expect([given.streams.size, told.streams.size]).toEqual([1, 1]);
+  links.learn([given.record]);
+  await until(() => told.streams.size === 0, 'the other one is left');
+});

@@ -1,0 +1,46 @@
+/** A router that follows the one with the embedded store. */
+import { expect, it } from 'vitest';
+import { grpcConnector } from '../../src/wire/dial/index.ts';
+import { CLIENT, Site, soon } from '../support/routers.ts';
+
+it('serves, passes orders on, leads a new node to the controller, and goes on without it', async () => {
+  const site = new Site();
+  await site.router('r1');
+  await site.startNodes(['r1']);
+  await site.settled('r1');
+  expect((await site.status('r1')).topology!.routers).toEqual([]);
+  await site.router('r2', { topology: site.url('r1') });
+  const routers = async (at: string) =>
+    (await site.status(at)).routers.map(({ id, controller }) => [id, controller]);
+  await soon(async () =>
+    expect(await routers('r2')).toEqual([
+      ['r1', true],
+      ['r2', false],
+    ]),
+  );
+
+  const order = { order: 'MOVES_CONFIGURE', settings: { automatic: false } } as const;
+  await grpcConnector.moves(site.address('r2'), CLIENT, order, 3_000);
+  await site.startNodes(['r2'], ['n4']);
+  await soon(async () => expect((await site.status('r1')).topology!.nodes).toHaveLength(4));
+
+  const end = site.load('r2');
+  await site.kill('r1');
+  await soon(async () =>
+    expect(await routers('r2')).toEqual([
+      ['r1', false],
+      ['r2', false],
+    ]),
+  );
+  expect((await site.status('r2')).waitingFor).toMatch(/^a controller/);
+  await expect(grpcConnector.moves(site.address('r2'), CLIENT, order, 3_000)).rejects.toMatchObject({
+    code: 'NOT_READY',
+  });
+  await end();
+
+  await site.router('r1');
+  await site.kill('n1');
+  expect(await site.settled('r2', 'n1')).toBe('r1');
+  await site.routers.get('r2')!.stop();
+  await soon(async () => expect((await site.status('r1')).topology!.routers).toMatchObject([{ id: 'r1' }]));
+});

@@ -1,0 +1,83 @@
+/** A router and an etcd with TLS, certificates of clients, and users. */
+import { join } from 'node:path';
+import { beforeAll, describe, expect, it } from 'vitest';
+import type { RouterOptions } from '../../src/router/index.ts';
+import { runCommand } from '../support/command.ts';
+import { lacksEtcd, makeCertificates, TestEtcd } from '../support/etcd.ts';
+import { Site, soon } from '../support/routers.ts';
+
+const USER = { user: 'ringkeep', password: 'sesame' };
+let etcd: TestEtcd;
+
+describe.skipIf(lacksEtcd())('an etcd with TLS and users', () => {
+  const urlOf = (prefix: string) => `etcd://${etcd.members[0]!.address}/${prefix}`;
+
+  beforeAll(async () => {
+    etcd = await TestEtcd.start({ members: 1, secure: true });
+    const steps = [
+      'user add root:root',
+      'user grant-role root root',
+      `user add ${USER.user}:${USER.password}`,
+      'role add ringkeep',
+      'role grant-permission ringkeep --prefix readwrite /ours/',
+      'user grant-role ringkeep ringkeep',
+      'auth enable',
+    ];
+    for (const step of steps) await etcd.ctl(...step.split(' '));
+    return () => etcd.stop();
+  });
+
+  it('lets a router in that has the rights for its prefix, also when its token is gone', async () => {
+    const site = new Site();
+    await site.router('r1', { topology: urlOf('ours'), etcd: { ...etcd.tls, ...USER } });
+    await site.startNodes(['r1']);
+    await site.settled('r1');
+    // That ends all tokens of the user.
+    await etcd.ctl('--user=root:root', 'user', 'grant-role', 'ringkeep', 'ringkeep');
+    await etcd.kill(etcd.members[0]!);
+    await soon(() => expect(site.logged('controller_stopped')).not.toEqual([]));
+    await etcd.revive();
+    await site.kill('n1');
+    await site.settled('r1', 'n1');
+    expect(JSON.stringify([site.lines, await site.status('r1')])).not.toContain(USER.password);
+  });
+
+  it.each<[string, string, RouterOptions['etcd'], RegExp]>([
+    ['a wrong password', 'ours', { ...USER, password: 'open' }, /refuses: authentication failed/],
+    ['no user', 'ours', {}, /refuses: permission denied/],
+    ['a prefix without rights', 'theirs', USER, /refuses: permission denied/],
+  ])('ends the start of a router with %s', async (_, prefix, user, message) => {
+    const start = new Site().router('r1', { topology: urlOf(prefix), etcd: { ...etcd.tls, ...user } });
+    await expect(start).rejects.toMatchObject({
+      code: 'INVALID_ARGUMENT',
+      message: expect.stringMatching(message),
+    });
+  });
+
+  it('is not trusted under another authority, which the router says while it waits', async () => {
+    const site = new Site();
+    const { ca } = await makeCertificates(site.directory, 'stranger');
+    await site.router('r1', { topology: urlOf('ours'), etcd: { ...etcd.tls, ...USER, ca } });
+    const { waitingFor, storeTrouble } = await site.status('r1');
+    expect(storeTrouble).toMatch(/certificate/);
+    expect(waitingFor).toContain(storeTrouble);
+  });
+
+  it.each([
+    [['--topology', 'etcd://root:secret@127.0.0.1:1'], /a user does not go into it/],
+    [['--topology', 'etcd://127.0.0.1'], /write HOST:PORT/],
+    [['--topology', 'http://127.0.0.1:1'], /embedded, etcd:\/\//],
+    [['--topology', 'etcd://127.0.0.1:1', '--etcd-user', 'ringkeep'], /RINGKEEP_ETCD_PASSWORD/],
+    [
+      ['--topology', 'etcd://127.0.0.1:1', '--etcd-ca', join(import.meta.dirname, 'none.pem')],
+      /none\.pem cannot be read/,
+    ],
+    [['--topology', 'etcd://127.0.0.1:1', '--etcd-ca', import.meta.filename], /is not in PEM/],
+    [['--topology', 'etcd://127.0.0.1:1', '--etcd-key', import.meta.filename], /go together/],
+  ])('the command names what is wrong with %j', async (flags, message) => {
+    const { status, stderr } = await runCommand(['router', '--listen', '127.0.0.1:0', ...flags]);
+    expect(stderr).toMatch(message);
+    expect(stderr).not.toContain('secret');
+    expect(status).toBe(1);
+  });
+});

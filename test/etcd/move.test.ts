@@ -1,0 +1,150 @@
+/** `ringkeep topology move`: into a real etcd and back under load, what it refuses, and a crash at each of its steps. */
+import { existsSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { beforeAll, describe, expect, it } from 'vitest';
+import { runCommand } from '../support/command.ts';
+import { lacksEtcd, TestEtcd } from '../support/etcd.ts';
+import { Site, soon } from '../support/routers.ts';
+
+let etcd: TestEtcd;
+
+async function startSite(): Promise<Site> {
+  const site = new Site();
+  await site.router('r1');
+  await site.startNodes(['r1']);
+  await site.settled('r1');
+  return site;
+}
+
+async function move(site: Site, at: string, to: string, ...flags: string[]) {
+  const { stdout, stderr } = await runCommand([
+    'topology',
+    'move',
+    '--to',
+    to,
+    '--url',
+    site.url(at),
+    '--json',
+    ...flags,
+  ]);
+  return JSON.parse(stdout || stderr);
+}
+
+const headKey = (url: string): string => `/${url.split('/').at(-1)}/store/head`;
+const headOf = (url: string): Promise<string> => etcd.ctl('get', headKey(url), '--print-value-only');
+
+describe.skipIf(lacksEtcd())('topology move', () => {
+  beforeAll(async () => {
+    etcd = await TestEtcd.start();
+    return () => etcd.stop();
+  });
+
+  it('goes to etcd, to another router and to etcd again while clients go on, and no leader changes', async () => {
+    const [site, url] = [await startSite(), etcd.freshUrl()];
+    await site.router('r2', { topology: site.url('r1') });
+    const { records } = (await site.status('r1')).topology!;
+    const ends = [site.load('r1'), site.load('r2')];
+    expect(await move(site, 'r2', url, '--dry-run')).toMatchObject({ state: 'possible', records: 8 });
+    expect(await headOf(url)).toBe('');
+    const copy = join(site.directory, 'r1/topology');
+    expect(await move(site, 'r2', url)).toEqual({
+      state: 'moved',
+      from: 'embedded',
+      to: url,
+      router: 'r1',
+      records: 8,
+      copy,
+    });
+    await soon(async () =>
+      expect((await site.status('r1')).routers.map(({ store }) => store)).toEqual([url, url]),
+    );
+    expect(await move(site, 'r2', url)).toMatchObject({ state: 'there' });
+
+    // Started as before the move, it goes to etcd all the same.
+    await site.routers.get('r1')!.stop();
+    expect(await site.settled('r2')).toBe('r2');
+    await site.router('r1');
+    await site.settled('r1');
+    expect(await move(site, 'r1', 'embedded')).toMatchObject({ state: 'moved', from: url, router: 'r2' });
+    await soon(async () =>
+      expect((await site.status('r1')).routers.map(({ store }) => store)).toEqual([
+        site.url('r2'),
+        'embedded',
+      ]),
+    );
+    expect(await site.settled('r1')).toBe('r2');
+    expect(await move(site, 'r1', url)).toMatchObject({ state: 'moved', router: 'r2' });
+    await site.settled('r1');
+    for (const end of ends) await end();
+    expect((await site.status('r1')).topology!.records).toEqual(records);
+    await site.kill('n1');
+    await site.settled('r1', 'n1');
+  });
+
+  it('is refused before it begins, with the cause', async () => {
+    const [site, taken] = [await startSite(), etcd.freshUrl()];
+    await etcd.ctl('put', headKey(taken), '{"format":1,"storeId":"theirs","revision":7}');
+    const refusal = async (to: string) => (await move(site, 'r1', to)).error.message;
+    expect(await refusal(taken)).toMatch(/holds another topology; add a prefix/);
+    expect(await refusal('etcd://127.0.0.1:1')).toMatch(/etcd at 127\.0\.0\.1:1: .*ECONNREFUSED/);
+    expect(await refusal(site.url('r1'))).toMatch(/moves to `embedded` or to etcd/);
+    expect(await headOf(taken)).toContain('theirs');
+    expect(site.logged('node_attached')).toHaveLength(3);
+  });
+
+  it('is finished by the same command after a crash in the middle, in both directions', async () => {
+    const [site, url] = [await startSite(), etcd.freshUrl()];
+    await site.client('r1').put('key', 'value');
+    const crashes = [
+      { to: url, from: 'embedded', isUnderWay: async () => (await headOf(url)).includes('arriving') },
+      { to: 'embedded', from: url, isUnderWay: async () => site.logged('controller_stopped').length > 0 },
+    ];
+    for (const { to, from, isUnderWay } of crashes) {
+      const interrupted = move(site, 'r1', to);
+      await soon(async () => expect(await isUnderWay()).toBe(true));
+      await site.kill('r1');
+      expect(await interrupted).toHaveProperty('error');
+      await site.router('r1');
+      await site.settled('r1');
+      expect(await move(site, 'r1', to)).toMatchObject({ state: 'moved', from });
+    }
+    expect(await site.client('r1').get('key')).toBe('value');
+    expect(site.logged('record_rebuilt')).toEqual([]);
+  });
+
+  it('finishes by itself after a crash just behind the write that decides it', async () => {
+    const [site, url] = [await startSite(), etcd.freshUrl()];
+    const moving = move(site, 'r1', url);
+    const arriving = await soon(async () => (await headOf(url)).match(/.*arriving.*/)![0]);
+    await moving;
+    await site.routers.get('r1')!.stop();
+    await etcd.ctl('put', headKey(url), arriving);
+    await site.router('r2', { topology: url });
+    expect((await site.status('r2')).waitingFor).toMatch(/a controller/);
+    await site.router('r1');
+    await site.settled('r1');
+    expect(await headOf(url)).not.toContain('arriving');
+  });
+
+  it('leaves a copy, which nodes refuse while etcd is in use and take when it is lost', async () => {
+    const [site, url] = [await startSite(), etcd.freshUrl()];
+    await move(site, 'r1', url);
+    await site.router('r2', { topology: url });
+    await site.routers.get('r1')!.stop();
+    await site.settled('r2');
+    await site.kill('n1');
+    await site.settled('r2', 'n1');
+    await site.client('r2').put('key', 'value');
+    const pointer = join(site.directory, 'r1/TOPOLOGY-AT');
+    expect(existsSync(pointer)).toBe(true);
+    rmSync(pointer);
+    await site.router('r1');
+    await soon(() => expect(site.logged('second_router')).not.toEqual([]));
+    expect(await site.settled('r2', 'n1')).toBe('r2');
+    await Promise.all([site.kill('r1'), site.kill('r2')]);
+    await site.router('r1');
+    await soon(() => expect(site.logged('record_rebuilt')).not.toEqual([]));
+    expect(await site.settled('r1', 'n1')).toBe('r1');
+    expect(await site.client('r1').get('key')).toBe('value');
+  });
+});

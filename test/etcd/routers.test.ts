@@ -1,0 +1,139 @@
+/** Two routers, three nodes and a real etcd of three members: who is the controller, and what goes on without one. */
+import { setTimeout as delay } from 'node:timers/promises';
+import { beforeAll, describe, expect, it } from 'vitest';
+import { grpcConnector } from '../../src/wire/dial/index.ts';
+import { lacksEtcd, TestEtcd } from '../support/etcd.ts';
+import { CLIENT, Site, soon } from '../support/routers.ts';
+
+let etcd: TestEtcd;
+
+/** r1 is the controller. The nodes are told of r2 alone, and find r1 through it. */
+async function startSite(): Promise<{ site: Site; topology: string }> {
+  const [site, topology] = [new Site(), etcd.freshUrl()];
+  await site.router('r1', { topology, zone: 'a' });
+  await soon(() => expect(site.logged('controller_started')).toHaveLength(1));
+  await site.router('r2', { topology, zone: 'b' });
+  await site.startNodes(['r2']);
+  expect(await site.settled('r2')).toBe('r1');
+  return { site, topology };
+}
+
+async function epochs(site: Site, router: string): Promise<number[]> {
+  return (await site.status(router)).topology!.records.map(({ epoch }) => epoch);
+}
+
+describe.skipIf(lacksEtcd())('routers with etcd', () => {
+  beforeAll(async () => {
+    etcd = await TestEtcd.start();
+    return () => etcd.stop();
+  });
+
+  it('all serve, list each other, pass orders on, and write nothing while nothing happens', async () => {
+    const { site, topology } = await startSite();
+    await site.client('r1').put('key', 'value');
+    await soon(async () => expect(await site.client('r2').get('key')).toBe('value'));
+    await grpcConnector.setAck(site.address('r2'), CLIENT, { keyspace: '', ack: 'ACK_ALL' }, 3_000);
+    for (const id of ['r1', 'r2']) {
+      expect(await site.status(id)).toMatchObject({
+        ...{ id, store: topology, storeTrouble: '', topology: { acks: { cluster: 'ACK_ALL' } } },
+        routers: [
+          { id: 'r1', zone: 'a', controller: true, address: site.address('r1') },
+          { id: 'r2', zone: 'b', controller: false, address: site.address('r2') },
+        ],
+      });
+    }
+    // A router that stalls on a busy machine hears no node for a moment, and says so: one quiet stretch of two leases is enough.
+    await soon(async () => {
+      const revision = await etcd.revision();
+      await delay(4_000);
+      expect(await etcd.revision()).toBe(revision);
+    });
+  });
+
+  it('hand the seat over at once when the controller stops, and no leader changes for it', async () => {
+    const { site } = await startSite();
+    const [before, end] = [await epochs(site, 'r1'), site.load('r2')];
+    const began = performance.now();
+    await site.routers.get('r1')!.stop();
+    await soon(() => expect(site.logged('controller_started')).toHaveLength(2));
+    expect(performance.now() - began).toBeLessThan(1_400);
+    expect(await site.settled('r2')).toBe('r2');
+    await end();
+    expect(await epochs(site, 'r2')).toEqual(before);
+    expect((await site.status('r2')).routers.map(({ id }) => id)).toEqual(['r2']);
+  });
+
+  it('fail a node over after the controller was killed, under a higher term', async () => {
+    const { site, topology } = await startSite();
+    const end = site.load('r2');
+    await Promise.all([site.kill('r1'), site.kill('n1')]);
+    expect(await site.settled('r2', 'n1')).toBe('r2');
+    await end();
+    const [first, second] = site.logged('controller_started').map(({ term }) => Number(term));
+    expect(second).toBeGreaterThan(first!);
+    await site.router('r1', { topology });
+    expect(await site.settled('r1', 'n1')).toBe('r2');
+  });
+
+  it('leave the seat to one that hears the nodes', async () => {
+    const [site, topology] = [new Site(), etcd.freshUrl()];
+    // Nobody listens where it says that it is.
+    await site.router('deaf', { topology, advertise: '127.0.0.1:1' });
+    await soon(() => expect(site.logged('controller_started')).toHaveLength(1));
+    await site.router('r2', { topology });
+    await site.startNodes(['r2']);
+    expect(await site.settled('r2')).toBe('r2');
+    expect(site.logged('controller_stopped')).toMatchObject([{ by: 'deaf', reason: 'it resigns' }]);
+  });
+
+  it('serve while etcd has no quorum, also one that starts then, and fail over once it is back', async () => {
+    const { site, topology } = await startSite();
+    const end = site.load('r1');
+    await etcd.kill(...etcd.members.slice(1));
+    await soon(async () => expect((await site.status('r2')).waitingFor).toMatch(/^a controller \(etcd at /));
+    const order = grpcConnector.setAck(site.address('r2'), CLIENT, { keyspace: '', ack: 'ACK_ALL' }, 3_000);
+    await expect(order).rejects.toMatchObject({ code: 'NOT_READY', outcome: 'not_applied' });
+    await site.kill('r2');
+    await site.router('r2', { topology });
+    await site.client('r2').put('key', 'value');
+    await end();
+    await site.kill('n1');
+    await etcd.revive();
+    await site.settled('r2', 'n1');
+    expect(await site.client('r2').get('key')).toBe('value');
+  });
+
+  it('notice a restored etcd, fence what it has forgotten, say who is missing, and go on', async () => {
+    const { site } = await startSite();
+    const restore = await etcd.backup();
+    await site.kill('n1');
+    await site.settled('r1', 'n1');
+    const [db, before] = [site.client('r1'), await epochs(site, 'r1')];
+    const keys = Array.from({ length: 20 }, (_, n) => `key-${n}`);
+    await Promise.all(keys.map((key) => db.put(key, key)));
+    await etcd.kill(...etcd.members);
+    await site.kill('n2');
+    await restore();
+    await soon(() => expect(site.logged('etcd_went_back')).not.toEqual([]));
+    const action = /1 of 2 voters heard of; waiting for n\d, n\d; start them/;
+    await soon(() => expect(site.logged('partition_fenced')[0]?.reason).toMatch(action));
+    expect((await site.status('r2')).unavailable.map(({ reason }) => reason)).toContainEqual(
+      expect.stringMatching(action),
+    );
+    await site.startNodes(['r1'], ['n2']);
+    await site.settled('r2', 'n1');
+    expect(await Promise.all(keys.map((key) => db.get(key)))).toEqual(keys);
+    for (const [partition, epoch] of (await epochs(site, 'r1')).entries())
+      expect(epoch).toBeGreaterThanOrEqual(before[partition]!);
+  });
+
+  it('rebuild the topology from the nodes when all keys are deleted', async () => {
+    const { site, topology } = await startSite();
+    const { clusterId } = site.routers.get('r1')!;
+    await site.client('r1').put('key', 'value');
+    await etcd.ctl('del', '--prefix', `/${topology.split('/').at(-1)}/`);
+    await soon(() => expect(site.logged('cluster_record_rebuilt')).toMatchObject([{ clusterId }]));
+    await site.settled('r2');
+    expect(await site.client('r2').get('key')).toBe('value');
+  });
+});

@@ -1,0 +1,186 @@
+/** Real members of etcd on loopback, for tests: Debian's `etcd-server` and `etcd-client`, or any others on the PATH. */
+import { type ChildProcess, execFile, spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { vi } from 'vitest';
+import { freePort } from '../../lab/chaos/cluster/process.ts';
+
+const run = promisify(execFile);
+const MISSING = ['etcd', 'etcdctl'].filter((program) => spawnSync(program, ['--help']).error !== undefined);
+
+/** Whether tests that need etcd have to be skipped; that is said. In CI they fail instead. */
+export function lacksEtcd(): boolean {
+  if (MISSING.length === 0 || process.env.CI) return false;
+  console.log(`skipped: ${MISSING.join(' and ')} not found; install Debian's etcd-server and etcd-client`);
+  return true;
+}
+
+interface Member {
+  readonly name: string;
+  readonly address: string;
+  readonly peerUrl: string;
+  process: ChildProcess | null;
+}
+
+/** Files in PEM, for a server on 127.0.0.1 and for its clients. */
+export interface TlsFiles {
+  readonly ca: string;
+  readonly cert: string;
+  readonly key: string;
+}
+
+/** Makes an authority, and a certificate of it, in a directory. */
+export async function makeCertificates(directory: string, name: string): Promise<TlsFiles> {
+  const [ca, caKey, cert, key] = ['ca.pem', 'ca.key', 'cert.pem', 'cert.key'].map((file) =>
+    join(directory, `${name}-${file}`),
+  ) as [string, string, string, string];
+  const request = 'req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 2'.split(' ');
+  await run('openssl', [...request, '-subj', `/CN=${name}`, '-keyout', caKey, '-out', ca]);
+  const extensions = ['subjectAltName=IP:127.0.0.1,DNS:localhost', 'basicConstraints=CA:FALSE'].flatMap(
+    (text) => ['-addext', text],
+  );
+  await run('openssl', [
+    ...request,
+    ...extensions,
+    '-subj',
+    '/CN=member',
+    '-CA',
+    ca,
+    '-CAkey',
+    caKey,
+    '-keyout',
+    key,
+    '-out',
+    cert,
+  ]);
+  return { ca, cert, key };
+}
+
+/** One etcd. Whoever starts it stops it. */
+export class TestEtcd {
+  readonly directory = mkdtempSync(join(tmpdir(), 'ringkeep-etcd-'));
+  readonly members: Member[] = [];
+  /** Null: plain text. */
+  tls: TlsFiles | null = null;
+  #prefixes = 0;
+
+  /** Resolves once it has a leader. `secure`: TLS, and clients show a certificate. */
+  static async start({ members = 3, secure = false } = {}): Promise<TestEtcd> {
+    const etcd = new TestEtcd();
+    if (secure) etcd.tls = await makeCertificates(etcd.directory, 'etcd');
+    const taken = new Set<number>();
+    const free = async (): Promise<string> => {
+      const port = await freePort(taken);
+      taken.add(port);
+      return `127.0.0.1:${port}`;
+    };
+    for (let n = 1; n <= members; n += 1) {
+      const [address, peerUrl] = [await free(), `http://${await free()}`];
+      etcd.members.push({ name: `e${n}`, address, peerUrl, process: null });
+    }
+    await etcd.revive().catch(async (error: unknown) => {
+      await etcd.stop();
+      throw error;
+    });
+    return etcd;
+  }
+
+  /** Returns a URL with a prefix that nobody has used. */
+  freshUrl(): string {
+    return `etcd://${this.members.map(({ address }) => address).join(',')}/test${++this.#prefixes}`;
+  }
+
+  #urlOf({ address }: Member): string {
+    return `${this.tls ? 'https' : 'http'}://${address}`;
+  }
+
+  #identity({ name, peerUrl }: Member): string[] {
+    const cluster = this.members.map((member) => `${member.name}=${member.peerUrl}`).join(',');
+    const data = join(this.directory, name);
+    return [
+      `--name=${name}`,
+      `--data-dir=${data}`,
+      `--initial-cluster=${cluster}`,
+      `--initial-advertise-peer-urls=${peerUrl}`,
+    ];
+  }
+
+  /** Starts the members that do not run, and waits until all can read. */
+  async revive(): Promise<void> {
+    const { tls } = this;
+    const secure = tls
+      ? [
+          `--cert-file=${tls.cert}`,
+          `--key-file=${tls.key}`,
+          `--trusted-ca-file=${tls.ca}`,
+          '--client-cert-auth',
+        ]
+      : [];
+    for (const member of this.members) {
+      const url = this.#urlOf(member);
+      const urls = [
+        `--listen-client-urls=${url}`,
+        `--advertise-client-urls=${url}`,
+        `--listen-peer-urls=${member.peerUrl}`,
+      ];
+      member.process ??= spawn('etcd', [...this.#identity(member), ...urls, ...secure], { stdio: 'ignore' });
+    }
+    await vi.waitFor(() => this.leader(), { timeout: 30_000, interval: 100 });
+  }
+
+  async kill(...members: Member[]): Promise<void> {
+    const ends = members.map((member) => {
+      const { process } = member;
+      member.process = null;
+      return process?.kill('SIGKILL') && once(process, 'exit');
+    });
+    await Promise.all(ends);
+  }
+
+  /** Runs etcdctl against the members that run; resolves with its output. */
+  async ctl(...args: string[]): Promise<string> {
+    const { tls } = this;
+    const urls = this.members.filter(({ process }) => process !== null).map((member) => this.#urlOf(member));
+    const secure = tls ? [`--cacert=${tls.ca}`, `--cert=${tls.cert}`, `--key=${tls.key}`] : [];
+    const options = { env: { ...process.env, ETCDCTL_API: '3' }, maxBuffer: 2 ** 26 };
+    return (await run('etcdctl', [`--endpoints=${urls}`, ...secure, ...args], options)).stdout;
+  }
+
+  /** Rejects unless all members that run name the same one. */
+  async leader(): Promise<Member> {
+    const lines = (await this.ctl('endpoint', 'status')).trim().split('\n');
+    const leaders = this.members.filter(({ address }) =>
+      lines.some((line) => line.includes(`${address},`) && line.split(', ')[4] === 'true'),
+    );
+    if (leaders.length !== 1) throw new Error(`etcd has ${leaders.length} leaders`);
+    return leaders[0]!;
+  }
+
+  /** Grows with every write. */
+  async revision(): Promise<number> {
+    return JSON.parse(await this.ctl('get', 'none', '--write-out=json')).header.revision;
+  }
+
+  /** Takes a backup; what it resolves with stops all members, puts the backup in the place of their data, and starts them. */
+  async backup(): Promise<() => Promise<void>> {
+    const file = join(this.directory, `backup-${await this.revision()}`);
+    const from = this.#urlOf(await this.leader());
+    await run('etcdctl', [`--endpoints=${from}`, 'snapshot', 'save', file]);
+    return async () => {
+      await this.kill(...this.members);
+      for (const member of this.members) {
+        rmSync(join(this.directory, member.name), { recursive: true });
+        await run('etcdctl', ['snapshot', 'restore', file, ...this.#identity(member)]);
+      }
+      await this.revive();
+    };
+  }
+
+  async stop(): Promise<void> {
+    await this.kill(...this.members);
+    rmSync(this.directory, { recursive: true, force: true });
+  }
+}

@@ -1,0 +1,140 @@
+/** Real routers and nodes in the test's own process, on loopback and with directories, started one by one. All end with the test. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { expect, onTestFinished, vi } from 'vitest';
+import { freePort } from '../../lab/chaos/cluster/process.ts';
+import { connect, type RingkeepClient } from '../../src/client/index.ts';
+import { createLog } from '../../src/common/log.ts';
+import type { Topology } from '../../src/common/topology.ts';
+import { startNode } from '../../src/node/node.ts';
+import {
+  type RouterFigures,
+  type RouterOptions,
+  type RunningRouter,
+  startRouter,
+} from '../../src/router/index.ts';
+import { grpcConnector } from '../../src/wire/dial/index.ts';
+import { makeHello } from '../../src/wire/protocol/index.ts';
+
+export const CLIENT = makeHello({ role: 'client' });
+
+/** Resolves with the result once `check` does not throw. */
+export function soon<T>(check: () => T | Promise<T>, timeout = 20_000): Promise<T> {
+  return vi.waitFor(check, { timeout, interval: 50 });
+}
+
+/** Four partitions on three nodes, and any routers. */
+export class Site {
+  readonly directory = mkdtempSync(join(tmpdir(), 'ringkeep-test-'));
+  readonly routers = new Map<string, RunningRouter>();
+  readonly nodes = new Map<string, Awaited<ReturnType<typeof startNode>>>();
+  /** What all have logged, each with the id of the process as `by`. */
+  readonly lines: Record<string, unknown>[] = [];
+  readonly #ports = new Map<string, number>();
+  readonly #ends: (() => unknown)[] = [];
+
+  constructor() {
+    onTestFinished(async () => {
+      for (const end of this.#ends.reverse()) await end();
+      rmSync(this.directory, { recursive: true, force: true });
+    });
+  }
+
+  async #common(id: string) {
+    if (!this.#ports.has(id)) this.#ports.set(id, await freePort(new Set(this.#ports.values())));
+    const write = (line: string) => void this.lines.push({ ...JSON.parse(line), by: id });
+    const log = createLog({ process: 'test', level: 'info', destination: { write } });
+    return { id, log, listen: this.address(id), dataDirectory: join(this.directory, id) };
+  }
+
+  /** The same at every start. */
+  address(id: string): string {
+    return `127.0.0.1:${this.#ports.get(id)}`;
+  }
+
+  url(id: string): string {
+    return `ringkeep://${this.address(id)}`;
+  }
+
+  async router(id: string, options: Partial<RouterOptions> = {}): Promise<RunningRouter> {
+    const router = await startRouter({ ...(await this.#common(id)), partitions: 4, ...options });
+    this.routers.set(id, router);
+    this.#ends.push(() => router.kill());
+    return router;
+  }
+
+  /** Starts nodes that are told of these routers only. */
+  async startNodes(routers: readonly string[], ids = ['n1', 'n2', 'n3']): Promise<void> {
+    for (const id of ids) {
+      const node = await startNode({
+        ...(await this.#common(id)),
+        routers: routers.map((router) => this.address(router)),
+      });
+      this.nodes.set(id, node);
+      this.#ends.push(() => node.kill());
+    }
+  }
+
+  async kill(id: string): Promise<void> {
+    await (this.routers.get(id) ?? this.nodes.get(id))!.kill();
+  }
+
+  client(router: string): RingkeepClient {
+    const client = connect(this.url(router));
+    this.#ends.push(() => client.destroy());
+    return client;
+  }
+
+  async status(router: string): Promise<RouterFigures & { topology: Topology | null }> {
+    const { json, topology } = await grpcConnector.adminStatus(this.address(router), CLIENT, 3_000);
+    return { ...JSON.parse(json), topology };
+  }
+
+  /** Waits until a router knows of a controller, and every partition has a leader other than `without`; resolves with the controller. */
+  settled(router: string, without = ''): Promise<string> {
+    return soon(async () => {
+      const { routers, topology, unavailable, waitingFor } = await this.status(router);
+      expect({ unavailable, waitingFor }).toEqual({ unavailable: [], waitingFor: '' });
+      const led = topology!.records.filter(
+        ({ leader, established }) => established && leader?.node !== without,
+      );
+      expect(led).toHaveLength(topology!.partitions);
+      const controllers = routers.filter(({ controller }) => controller);
+      expect(controllers).toHaveLength(1);
+      return controllers[0]!.id;
+    });
+  }
+
+  /** Returns the lines of an event. */
+  logged(event: string): Record<string, unknown>[] {
+    return this.lines.filter((line) => line.event === event);
+  }
+
+  /** Counts up through a router until what it returns is called, which expects that nothing failed and nothing was lost. */
+  load(router: string): () => Promise<{ slowestMs: number }> {
+    const client = this.client(router);
+    const keys = Array.from({ length: 8 }, (_, n) => `${router}-${this.#ends.length}-${n}`);
+    let [isOn, slowestMs] = [true, 0];
+    const counts = keys.map(async (key) => {
+      let count = 0;
+      for (; isOn; count += 1) {
+        const began = performance.now();
+        await client.increment(key);
+        slowestMs = Math.max(slowestMs, performance.now() - began);
+        await delay(20);
+      }
+      return count;
+    });
+    const all = Promise.all(counts);
+    all.catch(() => {});
+    return async () => {
+      isOn = false;
+      const counted = await all;
+      expect(Math.min(...counted)).toBeGreaterThan(0);
+      expect((await Promise.all(keys.map((key) => client.get(key)))).map(Number)).toEqual(counted);
+      return { slowestMs };
+    };
+  }
+}
