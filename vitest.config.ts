@@ -12,7 +12,7 @@ const EXHAUSTIVE = [
   'src/node/wal/damage.test.ts',
   'src/router/controller/replicas/move-steps.test.ts',
   'test/contract/store-damage.test.ts',
-  'test/sim/{sim,rot,copy-turns}.test.ts',
+  'test/sim/{sim,rot,copy-turns,seats}.test.ts',
 ];
 /** And those that wait under fake timers: in a shared process they would catch the timers that run out from earlier files. */
 const ON_VIRTUAL_TIME = [

@@ -9,12 +9,14 @@ import { READ_MUTANTS } from './reads.ts';
 import { REPLICATION_MUTANTS } from './replication.ts';
 import { REST_MUTANTS } from './rest.ts';
 import { RUN_MUTANTS } from './runs.ts';
+import { SEAT_MUTANTS } from './seats.ts';
 import { STORAGE_MUTANTS } from './storage.ts';
 
 /** Every mutant that a unit test or the simulation catches. */
 export const MUTANTS: readonly Mutant[] = [
   ...REPLICATION_MUTANTS,
   ...CONTROLLER_MUTANTS,
+  ...SEAT_MUTANTS,
   ...STORAGE_MUTANTS,
   ...CLIENT_MUTANTS,
   ...READ_MUTANTS,

@@ -5,6 +5,7 @@
  */
 import type { Guarantee } from '../../lab/chaos/workload/workbench.ts';
 import type { SimulationOptions } from '../sim/run.ts';
+import { onlyFaults } from '../sim/shrink.ts';
 import type { Edit } from './edits.ts';
 
 /** A deliberate bug. */
@@ -26,6 +27,7 @@ export type Mutant = Bug & {
   );
 
 const SPLITS: SimulationOptions = {
+  leased: false,
   faultEveryMs: 80,
   shape: { nodes: 3, partitions: 1, clients: 3, datagrams: false },
   faults: { split: 20, crash: 4, pause: 4, wipe: 0, damage: 0, store: 0, drain: 0, move: 0 },
@@ -33,8 +35,8 @@ const SPLITS: SimulationOptions = {
 
 /** Simulations that bring out soon what the plain nemesis brings out rarely. */
 export const SCENARIOS = {
-  plain: {},
-  crashes: { faultEveryMs: 60, shape: { nodes: 3 }, faults: { crash: 20 } },
+  plain: { leased: false },
+  crashes: { leased: false, faultEveryMs: 60, shape: { nodes: 3 }, faults: { crash: 20 } },
   splits: SPLITS,
   isolation: {
     ...SPLITS,
@@ -42,7 +44,18 @@ export const SCENARIOS = {
     faultMs: 6_000,
     faults: { ...SPLITS.faults, isolate: 20, split: 0, crash: 12 },
   },
-  repairs: { faultEveryMs: 120, shape: { nodes: 4 }, faults: { wipe: 20, damage: 4, move: 10 } },
+  repairs: {
+    leased: false,
+    faultEveryMs: 120,
+    shape: { nodes: 4 },
+    faults: { wipe: 20, damage: 4, move: 10 },
+  },
+  seats: {
+    leased: true,
+    faultEveryMs: 200,
+    shape: { leaseMs: 300, clients: 1 },
+    faults: onlyFaults(['pauseController', 'slowClock', 'slowEtcd', 'crash']),
+  },
 } satisfies Record<string, SimulationOptions>;
 
 /** The name of one of them. */

@@ -29,6 +29,7 @@ import { GhostPartition } from './checks/ghost.ts';
 import { Invariants } from './checks/invariants.ts';
 import { RangeChecks } from './checks/range-checks.ts';
 import { RowChecks } from './checks/row-checks.ts';
+import { SeatChecks } from './checks/seat-checks.ts';
 import { EQUAL_PREFIX, MIXED_PREFIX } from './checks/spread-checks.ts';
 import { RangeReaders } from './clients/range-readers.ts';
 import { isSalted, Salter } from './clients/salter.ts';
@@ -40,6 +41,7 @@ import { Network, type NetworkProfile } from './network.ts';
 import { ControlLinks } from './servers/control-links.ts';
 import { PeerLinks } from './servers/peer-links.ts';
 import { SimController } from './servers/sim-controller.ts';
+import { SimEtcd } from './servers/sim-etcd.ts';
 import { SimNode } from './servers/sim-node.ts';
 import { SimRouter } from './servers/sim-router.ts';
 import { type Fate, SimTopologyStore } from './servers/sim-topology-store.ts';
@@ -56,6 +58,8 @@ export interface ClusterShape {
   readonly partitions: number;
   readonly replicationFactor: number;
   readonly controllers: number;
+  /** Of the lease in etcd that makes one of them the controller. Absent: there is none, and all are controllers at once. */
+  readonly leaseMs?: number;
   readonly clients: number;
   /** How many of the clients go through routers; a router is beside every controller. */
   readonly routedClients: number;
@@ -91,6 +95,21 @@ function drawCopies(
   return { nodes, replicationFactor: Math.min(nodes, world.pick([3, 3, 3, 5])) };
 }
 
+/** Whether the controller of a seed has a lease: in three of seven, which meets every other choice by the seed. */
+export function isLeased(seed: number): boolean {
+  return seed % 7 >= 4;
+}
+
+/** Draws what a lease changes of the shape. It is mostly shorter than in production, so that a run sees several terms. */
+export function drawLease(world: World): Partial<ClusterShape> {
+  return {
+    leaseMs: world.pick([300, 300, 600, 600, 2_000]),
+    controllers: world.pick([2, 2, 3]),
+    zones: world.pick([1, 2, 3, 3]),
+    routedClients: world.pick([1, 1, 2]),
+  };
+}
+
 /** Draws the shape of a cluster. */
 export function drawShape(world: World, fixed: Partial<ClusterShape>): ClusterShape {
   return {
@@ -121,8 +140,11 @@ export class Cluster {
   readonly rows: RowChecks;
   readonly checks: ClientChecks;
   readonly store: SimTopologyStore;
+  /** What is around the store if there is a lease. */
+  readonly etcd: SimEtcd | null;
   readonly nodes: readonly SimNode[];
   readonly controllers: readonly SimController[];
+  readonly control: ControlLinks;
   readonly sessions: SimSessions;
   readonly routers: readonly SimRouter[];
   readonly clients: WorkloadClient[] = [];
@@ -180,6 +202,9 @@ export class Cluster {
         }
       },
     });
+    const { leaseMs } = shape;
+    this.etcd =
+      leaseMs === undefined ? null : new SimEtcd(this.network, this.store, leaseMs, () => this.storeUnsure);
     this.workload = {
       partitions: shape.partitions,
       keys: [...keysFor('k', 2, shape.partitions), ...TAGGED_KEYS],
@@ -201,6 +226,7 @@ export class Cluster {
     };
     const peers = new PeerLinks(this.network);
     const control = new ControlLinks(this.network);
+    this.control = control;
     this.nodes = this.makeNodes(peers, control);
     for (const node of this.nodes) peers.add(node);
     this.controllers = this.makeControllers(control);
@@ -209,6 +235,11 @@ export class Cluster {
     this.routers = this.makeRouters();
     this.salter = new Salter(world, this.nodes, this.workload);
     if (isSalted(world)) watchCopies(this);
+  }
+
+  /** The first one that runs and does not stand by. */
+  get controller(): SimController | undefined {
+    return this.controllers.find(({ isActive }) => isActive);
   }
 
   /** Has ranges of keys read and watched from now on, in some seeds. */
@@ -241,6 +272,11 @@ export class Cluster {
   /** Crashes all controllers and puts the topology store back; what was on its way to it never arrives. */
   restoreStore(backup: StoreState): void {
     for (const controller of this.controllers) controller.crash();
+    this.putStoreBack(backup);
+  }
+
+  /** Puts the entries of the topology store back, and tells the checks. */
+  putStoreBack(backup: StoreState): void {
     this.store.restore(backup);
     this.nodeRecords.clear();
     const records = new Map<number, PartitionRecord>();
@@ -324,7 +360,8 @@ export class Cluster {
     }
     // Sometimes so tight that requests are refused.
     const limits = world.chance(0.2) ? { requestsMax: 12, nodeRequestsMax: 6 } : {};
-    const around = { world, sessions, limits, inFlightMax: world.pick([4, 2_048]) };
+    const sources = { nodes: this.nodes, routers: () => this.routers };
+    const around = { world, sessions, limits, inFlightMax: world.pick([4, 2_048]), ...sources };
     return this.controllers.map((controller, at) => {
       const router = new SimRouter(`r${at + 1}`, controller, around);
       controller.housemate = router;
@@ -334,7 +371,7 @@ export class Cluster {
   }
 
   private makeControllers(control: ControlLinks): SimController[] {
-    const { world, store, shape } = this;
+    const { world, store, etcd, shape } = this;
     const { nodes: initialNodes, partitions, replicationFactor } = shape;
     const ack = ACKS[this.workload.defaultAck];
     const moves = {
@@ -375,7 +412,8 @@ export class Cluster {
       storeRetryMs: world.between(50, 500),
       restAfterMs: world.between(30, 300),
     };
-    const around = { world, control, store, bootstrap, options };
+    const leasing = etcd && { etcd, checks: new SeatChecks(world, etcd) };
+    const around = { world, control, store, leasing, bootstrap, options };
     return Array.from({ length: shape.controllers }, (_, at) => new SimController(`c${at + 1}`, around));
   }
 }

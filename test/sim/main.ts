@@ -1,8 +1,8 @@
 /**
- * `npm run sim -- --seed N | --seeds A..B [--steps] [--faults LIST] [--minutes M] [--jobs J] [--hashes]`: runs seeds in child
+ * `npm run sim -- --seed N | --seeds A..B [--steps] [--faults LIST] [--leased] [--minutes M] [--jobs J] [--hashes]`: runs seeds in child
  * processes (this file again, with `--child`), and sums up what they did. The summary is the last line. Exit status 1 on a
  * violation, which is shrunk and printed first, and 2 on a wrong command line. `--hashes` prints the hash of every trace. `--keep LIST` (places in the plan of the
- * faults) and `--clients N` repeat what the shrinker has left of a run.
+ * faults) and `--clients N` repeat what the shrinker has left of a run. `--leased` gives the controller of every seed a lease.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { availableParallelism } from 'node:os';
@@ -33,6 +33,7 @@ const { values } = parseArgs({
     seeds: { type: 'string' },
     steps: { type: 'boolean', default: false },
     faults: { type: 'string' },
+    leased: { type: 'boolean', default: false },
     minutes: { type: 'string' },
     jobs: { type: 'string' },
     keep: { type: 'string' },
@@ -63,6 +64,7 @@ function runOptions(): SimulationOptions {
   if (clients !== undefined) options.shape = { clients: Number(clients) };
   const given = Object.entries({ faults, keep, clients }).filter(([, value]) => value !== undefined);
   options.flags = given.map(([name, value]) => ` --${name} ${value}`).join('');
+  if (values.leased) Object.assign(options, { leased: true, flags: `${options.flags} --leased` });
   return options;
 }
 
@@ -165,7 +167,8 @@ async function main(): Promise<void> {
   }
   const seconds = (performance.now() - startedAt) / 1_000;
   process.stdout.write(`${summary.describe()}\n`);
-  const missing = values.faults === undefined && values.keep === undefined ? shortfalls(summary) : [];
+  const isPlain = values.faults === undefined && values.keep === undefined && !values.leased;
+  const missing = isPlain ? shortfalls(summary) : [];
   for (const text of missing) process.stdout.write(`${text}\n`);
   process.stdout.write(`${summary.line(seconds)}\n`);
   process.exitCode = summary.failures.length > 0 || missing.length > 0 ? 1 : 0;

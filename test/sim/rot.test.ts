@@ -10,7 +10,9 @@ const ROT = { shape: { nodes: 3, replicationFactor: 3 }, faults: onlyFaults(['ro
 
 /** Runs the seeds, and returns the names of the paths that they have taken. */
 function pathsOf(options: SimulationOptions): string[] {
-  return Array.from({ length: SEEDS }, (_, at) => [...simulate(at + 1, options).counts.keys()]).flat();
+  return Array.from({ length: SEEDS }, (_, at) => [
+    ...simulate(at + 1, { ...options, leased: false }).counts.keys(),
+  ]).flat();
 }
 
 afterEach(() => {
@@ -42,9 +44,9 @@ describe('bad blocks', { timeout: 120_000 }, () => {
     'are mended in one of two voters whose learner was struck off, seed %i',
     (seed) => {
       const shape = { nodes: 2 + (seed % 3), replicationFactor: 2 };
-      expect(simulate(seed, { shape, faults: { rot: 25 } }).counts.has('rot in one of two voters')).toBe(
-        true,
-      );
+      expect(
+        simulate(seed, { shape, leased: false, faults: { rot: 25 } }).counts.has('rot in one of two voters'),
+      ).toBe(true);
     },
   );
 

@@ -10,13 +10,15 @@ import { describeKey, judge } from './checks/history.ts';
 import { isRanged } from './clients/range-readers.ts';
 import type { WorkloadClient } from './clients/workload.ts';
 import { DEFAULT_READ, SINGLE } from './clients/workload.ts';
-import { Cluster, type ClusterShape, drawShape } from './cluster.ts';
+import { Cluster, type ClusterShape, drawLease, drawShape, isLeased } from './cluster.ts';
 import { type FaultWeights, Nemesis, type PlannedFault, planFaults, weightsOf } from './faults/nemesis.ts';
 import { SimulationFailure, World } from './world.ts';
 
 /** What a run is made of; everything has a default. Times in virtual ms. */
 export interface SimulationOptions {
   readonly shape?: Partial<ClusterShape>;
+  /** Whether the controller has a lease; the default depends on the seed. */
+  readonly leased?: boolean;
   readonly faults?: Partial<FaultWeights>;
   /** How long faults are injected. */
   readonly faultMs?: number;
@@ -41,6 +43,10 @@ export interface SimulationResult {
   readonly counts: ReadonlyMap<string, number>;
 }
 
+/** With a lease, as many faults are spread over so much more time: a takeover takes its own. */
+const LEASED_STRETCH = 1.6;
+/** After healing, the router that has the seat is the only controller within so many leases, and a second. */
+const SEAT_LEASES = 3;
 /** A new cluster serves within this. */
 const FORMATION_MS = 10_000;
 /** After healing, every partition takes a write within this (docs/internals/protocol.md, invariant 13). */
@@ -57,10 +63,17 @@ const ROUTERS_MS = 5_000;
 /** Runs one simulation to its end. Throws a `SimulationFailure`. */
 export function simulate(seed: number, options: SimulationOptions = {}): SimulationResult {
   const world = new World(seed, options.print ?? null, options.flags);
-  const cluster = new Cluster(world, drawShape(world, options.shape ?? {}));
-  const weights = { ...weightsOf(seed), ...options.faults };
-  const durationMs = options.faultMs ?? world.between(1_500, 3_500);
-  const plan = planFaults(seed, weights, durationMs, options.faultEveryMs ?? world.between(30, 200));
+  const { leased = isLeased(seed) } = options;
+  const cluster = new Cluster(world, drawShape(world, { ...(leased && drawLease(world)), ...options.shape }));
+  const weights = { ...weightsOf(seed, leased), ...options.faults };
+  const stretch = leased ? LEASED_STRETCH : 1;
+  const durationMs = options.faultMs ?? world.between(1_500, 3_500) * stretch;
+  const plan = planFaults(
+    seed,
+    weights,
+    durationMs,
+    options.faultEveryMs ?? world.between(30, 200) * stretch,
+  );
   try {
     run(cluster, new Nemesis(cluster, weights), plan, durationMs, options);
   } catch (error) {
@@ -107,6 +120,7 @@ function run(
   nemesis.start(plan.filter(({ index }) => options.keepFaults?.has(index) ?? true));
   world.run(world.now + durationMs);
   nemesis.heal();
+  requireController(cluster);
   requireProgress(cluster);
   settle(cluster);
   cluster.checks.spread.finish();
@@ -114,6 +128,20 @@ function run(
   for (const key of judge(cluster.checks.history)) world.check(false, () => describeKey(key));
   world.counts.set('operation lost', cluster.checks.lost().length);
   world.trace(`end after ${world.events} events`);
+}
+
+function requireController(cluster: Cluster): void {
+  const { etcd, controllers } = cluster;
+  if (etcd === null) return;
+  reach(
+    cluster,
+    SEAT_LEASES * etcd.leaseMs + 1_000,
+    'invariant 13: one router is the controller again',
+    () => {
+      const active = controllers.filter(({ isActive }) => isActive);
+      return active.length === 1 && active[0]!.id === etcd.keys.seat?.router;
+    },
+  );
 }
 
 /** Every partition takes a quorum write of fresh clients, direct and routed, while the workload goes on. */
@@ -165,9 +193,15 @@ function settle(cluster: Cluster): void {
   reach(cluster, ROUTERS_MS, 'no router holds anything', () => cluster.routers.every(({ idle }) => idle));
   reach(cluster, SETTLE_MS, 'what is due has ended', () => !isLate(cluster));
   // At the rate that some clusters copy with, a long log would take minutes. An operator may change it amid a copy.
-  for (const each of cluster.controllers)
-    each.order((core) => core.moves.configure({ bytesPerSecond: MOVE_BYTES_MIN }));
-  reach(cluster, SETTLE_MS, 'every move has ended', () => isBalanced(cluster));
+  let isOrdered = false;
+  reach(cluster, SETTLE_MS, 'every move has ended', () => {
+    const { controller, etcd } = cluster;
+    // The order is lost with a controller run.
+    if (etcd !== null) isOrdered = controller?.topology()?.moves?.bytesPerSecond === MOVE_BYTES_MIN;
+    if (!isOrdered) controller?.order((core) => core.moves.configure({ bytesPerSecond: MOVE_BYTES_MIN }));
+    isOrdered = true;
+    return isBalanced(cluster);
+  });
   reach(cluster, SETTLE_MS, 'every voter applies everything', () => isLevel(cluster));
   const copies = cluster.nodes.filter(({ directory }) => directory.isOldCopy).map(({ id }) => id);
   world.check(
@@ -240,8 +274,7 @@ function isLevel(cluster: Cluster): boolean {
  * to be stuck.
  */
 function isBalanced(cluster: Cluster): boolean {
-  const { controllers, ghosts, invariants, nodeRecords } = cluster;
-  const running = controllers.find(({ running: runs }) => runs);
+  const { controller: running, ghosts, invariants, nodeRecords } = cluster;
   const status = running?.rebalance();
   const topology = running?.topology();
   if (!status || !topology || status.state === 'running' || status.state === 'aborting') return false;
@@ -263,6 +296,7 @@ function isBalanced(cluster: Cluster): boolean {
 
 function describeCluster(cluster: Cluster): string {
   const lines = [...cluster.controllers, ...cluster.routers].map((process) => process.describe());
+  if (cluster.etcd !== null) lines.push(`etcd: seat ${JSON.stringify(cluster.etcd.keys.seat)}`);
   for (const { partition, length } of cluster.ghosts) {
     lines.push(
       `p${partition}: ${length} committed, record ${JSON.stringify(cluster.invariants.record(partition))}`,

@@ -16,8 +16,33 @@ export interface SeedResult {
 /** Seeds from which on a path that was never taken counts as missing. */
 const SEEDS_ENOUGH = 200;
 
+/** What seeds with a lease must have exercised between them. */
+export const SEAT_PATHS: readonly string[] = [
+  'call of a term that is over refused',
+  'controller run begun again in its term',
+  'controller run ended: etcd has gone back',
+  'controller run ended: it leaves',
+  'controller run ended: it resigns',
+  'controller run ended: its lease has run out',
+  'controller run ended: its lease was not renewed in time',
+  'controller run ended: its term is over',
+  'controller woke after a takeover',
+  'etcd emptied',
+  'etcd restored',
+  'lease extended after a time without quorum',
+  'router learnt the topology from a node',
+  'router served without a controller',
+  'superseded controller refused',
+  'takeover',
+  'term lower than the last',
+  'two controllers at once, by a slow clock',
+  'write without an answer found in etcd',
+  'zone of the controller cut off',
+];
+
 /** What many seeds must have exercised between them. */
 export const PATHS: readonly string[] = [
+  ...SEAT_PATHS,
   'copy looked at',
   'copy read',
   'counter salted',

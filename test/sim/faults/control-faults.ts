@@ -37,13 +37,10 @@ export function store(injection: Injection): boolean {
  */
 export function restored(injection: Injection): boolean {
   const { cluster } = injection;
-  let left = 50;
-  const poll = (): void => {
-    if (injection.mayForget()) putBack(injection);
-    else if (left > 0) injection.unlessHealed(20, poll);
-    left -= 1;
-  };
-  const putBack = ({ cluster: { controllers, world } }: Injection): void => {
+  const { controllers, world, etcd } = cluster;
+  // There it is `staleEtcd`.
+  if (etcd !== null) return false;
+  whenMayForget(injection, () => {
     const backup = pickBackup(injection);
     const what = backup.entries.size === 0 ? 'emptied' : 'put back';
     injection.trace(`the topology store is ${what}, to commit ${backup.revision}`);
@@ -55,9 +52,14 @@ export function restored(injection: Injection): boolean {
         if (!each.running && (!injection.healed || each === controllers[0])) each.start();
       });
     }
-  };
-  poll();
+  });
   return false;
+}
+
+/** Runs something as soon as the topology store may lose records, if that is within a second. */
+export function whenMayForget(injection: Injection, run: () => void, triesLeft = 50): void {
+  if (injection.mayForget()) run();
+  else if (triesLeft > 0) injection.unlessHealed(20, () => whenMayForget(injection, run, triesLeft - 1));
 }
 
 /** What the store held at some moment since the cluster was formed; often a recent one, sometimes nothing. */

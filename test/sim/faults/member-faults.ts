@@ -46,12 +46,12 @@ export function join(injection: Injection): boolean {
 
 /** Takes a node out, or one that leaves back in. Enough members stay for every voter. */
 export function leave(injection: Injection): boolean {
-  const { nodeRecords, controllers } = injection.cluster;
+  const { nodeRecords } = injection.cluster;
   const known = [...nodeRecords.values()];
   if (known.length === 0) return false;
   const { id, membership } = injection.pick(known);
   const next = membership === 'NODE_LEAVING' ? 'NODE_MEMBER' : 'NODE_LEAVING';
-  const factor = controllers.find(({ running }) => running)?.topology()?.replicationFactor ?? 0;
+  const factor = injection.cluster.controller?.topology()?.replicationFactor ?? 0;
   const members = known.filter((node) => node.membership !== 'NODE_LEAVING').length;
   if (next === 'NODE_LEAVING' && (factor === 0 || members <= factor)) return false;
   injection.trace(`${id} becomes ${next}`);
@@ -65,8 +65,8 @@ export function leave(injection: Injection): boolean {
 
 /** Asks for more or fewer voters of each partition; not fewer than bear what the nemesis does to them. */
 export function factor(injection: Injection): boolean {
-  const { nodeRecords, controllers, shape } = injection.cluster;
-  const now = controllers.find(({ running }) => running)?.topology()?.replicationFactor ?? 0;
+  const { nodeRecords, shape } = injection.cluster;
+  const now = injection.cluster.controller?.topology()?.replicationFactor ?? 0;
   const members = [...nodeRecords.values()].filter((node) => node.membership !== 'NODE_LEAVING').length;
   const least = Math.min(3, shape.replicationFactor);
   const factors = [least, least + 1, least + 2].filter((one) => one !== now && one <= Math.min(5, members));
@@ -76,7 +76,7 @@ export function factor(injection: Injection): boolean {
   order(
     injection,
     (core) => core.moves.configure({ replicationFactor: wanted }),
-    () => controllers.find(({ running }) => running)?.topology()?.replicationFactor === wanted,
+    () => injection.cluster.controller?.topology()?.replicationFactor === wanted,
   );
   return true;
 }

@@ -6,14 +6,27 @@
  * partition is established again; nor is the store put back while a replica is lost. What a fault does is up to *-faults.ts.
  */
 import { createRandom } from '../../../src/common/random.ts';
-import type { Cluster } from '../cluster.ts';
+import { type Cluster, isLeased } from '../cluster.ts';
 import * as control from './control-faults.ts';
 import { type Fault, Injection, type InjectionHost } from './injection.ts';
 import * as members from './member-faults.ts';
 import * as network from './network-faults.ts';
 import * as process from './process-faults.ts';
 import * as routers from './router-faults.ts';
+import * as seats from './seat-faults.ts';
 import * as storage from './storage-faults.ts';
+
+/** The kinds that need a lease. */
+const SEAT_FAULTS = {
+  killController: { weight: 4, inject: seats.killController },
+  pauseController: { weight: 5, inject: seats.pauseController },
+  slowClock: { weight: 5, inject: seats.slowClock },
+  deafController: { weight: 3, inject: seats.deafController },
+  slowEtcd: { weight: 2, inject: seats.slowEtcd },
+  noQuorum: { weight: 1.5, inject: seats.noQuorum },
+  staleEtcd: { weight: 4, inject: seats.staleEtcd },
+  zone: { weight: 2, inject: seats.zone },
+} as const;
 
 /** Every kind of fault, with its weight among the others. */
 const FAULTS = {
@@ -49,6 +62,7 @@ const FAULTS = {
   rebalance: { weight: 1, inject: members.rebalance },
   rot: { weight: 6, inject: storage.rot },
   cleanStop: { weight: 8, inject: storage.cleanStop },
+  ...SEAT_FAULTS,
 } as const satisfies Record<string, { readonly weight: number; readonly inject: Fault }>;
 
 /** Name of a kind of fault. */
@@ -59,6 +73,8 @@ export type FaultWeights = Readonly<Record<FaultKind, number>>;
 
 export const FAULT_KINDS = Object.keys(FAULTS) as FaultKind[];
 
+export const SEAT_FAULT_KINDS = Object.keys(SEAT_FAULTS) as FaultKind[];
+
 export const FAULT_WEIGHTS = Object.fromEntries(
   FAULT_KINDS.map((kind) => [kind, FAULTS[kind].weight]),
 ) as FaultWeights;
@@ -67,8 +83,12 @@ export const FAULT_WEIGHTS = Object.fromEntries(
 const PLAIN_SEEDS = 500;
 
 /** The weights of a seed for which no others are asked. */
-export function weightsOf(seed: number): FaultWeights {
-  return seed > PLAIN_SEEDS ? FAULT_WEIGHTS : { ...FAULT_WEIGHTS, rot: 0, cleanStop: 0 };
+export function weightsOf(seed: number, leased = isLeased(seed)): FaultWeights {
+  const without = [
+    ...(seed > PLAIN_SEEDS ? [] : ['rot', 'cleanStop']),
+    ...(leased ? ['restored'] : SEAT_FAULT_KINDS),
+  ];
+  return { ...FAULT_WEIGHTS, ...Object.fromEntries(without.map((kind) => [kind, 0])) };
 }
 
 /** A fault to come: its place in the plan, when (ms after the start), what, and the seed of its own numbers. */
@@ -115,6 +135,7 @@ export class Nemesis implements InjectionHost {
       weights.oldCopy,
       weights.failedSync,
       weights.cleanStop,
+      weights.killController,
     ].every((weight) => weight === 0);
   }
 
@@ -135,7 +156,7 @@ export class Nemesis implements InjectionHost {
   /** Ends every fault: all processes run, nothing is cut, disks have room, the topology store answers. */
   heal(): void {
     const { cluster } = this;
-    const { world, network: links, nodes, controllers } = cluster;
+    const { world, network: links, nodes } = cluster;
     this.healed = true;
     world.trace('nemesis: heals');
     links.heal();
@@ -153,11 +174,24 @@ export class Nemesis implements InjectionHost {
       else if (node.draining && !this.patient) this.end(node);
       else if (node.paused) node.resume();
     }
-    const [first, ...others] = controllers;
-    for (const other of others) other.crash();
-    if (first?.running === false) first.start();
+    this.healControllers();
     // Those whose controller is loading start with it.
     for (const router of cluster.routers) router.start();
+  }
+
+  /** Without a lease one is left; with one, all run and their clocks are true. */
+  private healControllers(): void {
+    const { controllers, etcd } = this.cluster;
+    if (etcd === null) for (const other of controllers.slice(1)) other.crash();
+    else {
+      etcd.outages = 0;
+      etcd.slowMs = 0;
+    }
+    for (const each of etcd === null ? controllers.slice(0, 1) : controllers) {
+      if (!each.running) each.start();
+      each.process.setRate(1);
+      each.process.resume();
+    }
   }
 
   private end(node: Cluster['nodes'][number]): void {

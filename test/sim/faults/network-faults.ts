@@ -2,6 +2,7 @@
  * Faults of the network: whole and one-way splits of all the shapes that have broken such systems before (majority,
  * ring, bridge), links that flap, links that are clogged one by one and opened in another order, lossy links.
  */
+import { ETCD } from '../servers/sim-etcd.ts';
 import type { Injection } from './injection.ts';
 
 /** A direction between two places. */
@@ -31,10 +32,10 @@ export function both(left: string, right: string): Link[] {
   ];
 }
 
-/** Nodes, controllers and routers. */
+/** Nodes, controllers, routers, and etcd if it is there. */
 function servers(injection: Injection): string[] {
-  const { nodes, controllers, routers } = injection.cluster;
-  return [...nodes, ...controllers, ...routers].map(({ id }) => id);
+  const { nodes, controllers, routers, etcd } = injection.cluster;
+  return [...[...nodes, ...controllers, ...routers].map(({ id }) => id), ...(etcd === null ? [] : [ETCD])];
 }
 
 /** Cuts a node off: one way or both, from some places or all; often its clients go on reaching it. */

@@ -97,7 +97,8 @@ export function oldCopy(injection: Injection): boolean {
  */
 function copyOfThisRun(injection: Injection, node: SimNode): boolean {
   const { cluster } = injection;
-  if (node.core === null) return false;
+  // With a lease, no controller is sure to go on.
+  if (node.core === null || cluster.etcd !== null) return false;
   const copy = node.directory.copy(node.core.appendedLsn);
   const isHeard = (): boolean => cluster.controllers.every((each) => each.hasHeard(node, copy.lsn));
   const poll = (): void => {

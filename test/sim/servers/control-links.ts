@@ -1,7 +1,7 @@
 /**
  * The links between simulated nodes and controllers: every node dials every controller and keeps redialing, as in
  * production. Its first message tells everything about it; changes follow.
- * It takes no part in what the messages mean.
+ * A router with a lease answers with a welcome, by which the node decides whether it obeys (`obedience.ts`).
  */
 import type { Topology } from '../../../src/common/topology.ts';
 import type { NodeAttachment } from '../../../src/router/controller/state/nodes.ts';
@@ -12,7 +12,9 @@ import type {
   Seal,
   SealReply,
 } from '../../../src/wire/protocol/messages.ts';
-import type { Connection, Network } from '../network.ts';
+import type { Connection, ConnectionEnd, Network } from '../network.ts';
+import { type Authority, Obedience } from './obedience.ts';
+import type { SimProcess } from './sim-process.ts';
 
 /** From a node: one of the fields is set. */
 export interface ToController {
@@ -29,6 +31,9 @@ export interface ToNode {
   readonly prepares?: readonly Prepare[];
   /** The controller refuses this run: its directory is an old copy. */
   readonly rolledBack?: string;
+  /** The first message of a router with a lease, and the last one of a stream that it ends. */
+  readonly welcome?: Authority;
+  readonly dismissed?: true;
 }
 
 /** What a link needs of a node. */
@@ -42,16 +47,21 @@ export interface NodeEnd {
 /** What a link needs of a controller. */
 export interface ControllerEnd {
   readonly id: string;
-  /** It has read the topology store and takes connections. */
+  /** It takes connections: it has read the topology store, or stands by. */
   readonly listening: boolean;
+  readonly process: SimProcess;
+  /** Null: it has no lease. */
+  welcome(): Authority | null;
   nodeMessage(node: string, message: ToController): void;
   nodeClosed(node: string): void;
 }
 
+type Stream = Connection<ToController, ToNode>;
+
 interface Link {
   readonly node: NodeEnd;
   readonly controller: ControllerEnd;
-  connection: Connection<ToController, ToNode> | null;
+  connection: Stream | null;
   dialing: boolean;
   /** The connection is known to the controller: it sends nothing on one that it has heard nothing on. */
   accepted: boolean;
@@ -61,6 +71,10 @@ interface Link {
 export class ControlLinks {
   private readonly network: Network;
   private readonly links: Link[] = [];
+  /** By node, of its present run. */
+  private readonly obedience = new Map<string, Obedience>();
+  /** Streams that their router has ended, and listens to no more. */
+  private readonly dismissed = new WeakSet<Stream>();
 
   constructor(network: Network) {
     this.network = network;
@@ -75,6 +89,7 @@ export class ControlLinks {
 
   /** A node or controller has started. */
   started(id: string): void {
+    this.obedience.delete(id);
     for (const link of this.of(id)) this.dial(link);
   }
 
@@ -105,6 +120,19 @@ export class ControlLinks {
     }
   }
 
+  /** A router ends all its streams in good order: what it has sent still arrives. */
+  dismiss(controller: string): void {
+    for (const link of this.of(controller)) {
+      if (link.accepted && link.connection !== null) this.end(link.connection);
+      link.accepted = false;
+    }
+  }
+
+  private end(stream: Stream): void {
+    stream.sendLeft({ dismissed: true });
+    this.dismissed.add(stream);
+  }
+
   private of(id: string): Link[] {
     return this.links.filter((link) => link.node.id === id || link.controller.id === id);
   }
@@ -129,28 +157,64 @@ export class ControlLinks {
       return;
     }
     link.dialing = false;
-    const connection: Connection<ToController, ToNode> = this.network.connect(
+    const obedience = this.obedience.get(node.id) ?? new Obedience(world, node.id);
+    this.obedience.set(node.id, obedience);
+    const stream: Stream = this.network.connect(
       node.id,
       controller.id,
-      {
-        message: (message) => node.controllerMessage(message),
-        closed: () => {
-          if (link.connection === connection) link.connection = null;
-          this.dial(link);
-        },
-      },
-      {
-        message: (message) => {
-          if (link.connection === connection) link.accepted = true;
-          controller.nodeMessage(node.id, message);
-        },
-        closed: () => {
-          if (link.connection === null || link.connection === connection) controller.nodeClosed(node.id);
-        },
-      },
+      this.nodeEnd(link, () => stream, obedience),
+      this.controllerEnd(link, () => stream, obedience.storeId),
     );
-    link.connection = connection;
+    link.connection = stream;
     link.accepted = false;
-    connection.sendRight({ attachment });
+    stream.sendRight({ attachment });
+  }
+
+  private nodeEnd(link: Link, stream: () => Stream, obedience: Obedience): ConnectionEnd<ToNode> {
+    let welcome: Authority | null = null;
+    const leave = (): void => {
+      if (welcome !== null) obedience.ended(welcome);
+      stream().break();
+    };
+    return {
+      message: (message) => {
+        if (message.welcome !== undefined) {
+          welcome = message.welcome;
+          obedience.welcomed(welcome);
+        } else if (message.dismissed) leave();
+        else if (welcome !== null && !obedience.obeys(welcome, message.topology !== undefined)) leave();
+        else link.node.controllerMessage(message);
+      },
+      closed: () => {
+        leave();
+        if (link.connection === stream()) link.connection = null;
+        this.dial(link);
+      },
+    };
+  }
+
+  /** `storeId`: the store that the node follows. */
+  private controllerEnd(link: Link, stream: () => Stream, storeId: string): ConnectionEnd<ToController> {
+    const { node, controller } = link;
+    const take = (message: ToController): void => {
+      if (this.dismissed.has(stream())) return;
+      const welcome = message.attachment === undefined ? null : controller.welcome();
+      if (welcome !== null) {
+        if (storeId !== '' && welcome.storeId !== '' && storeId !== welcome.storeId) {
+          this.network.world.count('node of another store sent away');
+          return this.end(stream());
+        }
+        stream().sendLeft({ welcome });
+      }
+      if (link.connection === stream()) link.accepted = true;
+      controller.nodeMessage(node.id, message);
+    };
+    return {
+      message: (message) => controller.process.enter(() => take(message)),
+      closed: () =>
+        controller.process.enter(() => {
+          if (link.connection === null || link.connection === stream()) controller.nodeClosed(node.id);
+        }),
+    };
   }
 }

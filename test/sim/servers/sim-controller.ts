@@ -1,6 +1,7 @@
 /**
  * A simulated controller process: the production controller core over the simulated topology store and links. It can
- * crash and start again, and several can run at once, each believing itself to be the one.
+ * crash and start again. Without a lease several run at once, each believing itself to be the one; with one, a process
+ * stands by until its seat (`sim-seat.ts`) begins a controller run, and outlasts that.
  * INVARIANT: a crashed controller's outstanding store requests may still take effect; their answers are lost.
  */
 
@@ -10,9 +11,15 @@ import { Controller } from '../../../src/router/controller/controller.ts';
 import type { PlanStatus } from '../../../src/router/controller/replicas/move-status.ts';
 import type { BootstrapOptions, ControllerOptions } from '../../../src/router/controller/state/options.ts';
 import type { StoreCommit, TopologyStore } from '../../../src/router/store/topology-store.ts';
-import { SimulationFailure, type World } from '../world.ts';
+import type { SeatChecks } from '../checks/seat-checks.ts';
+import { guarded } from '../sim-clock.ts';
+import type { World } from '../world.ts';
 import type { ControlLinks, ToController } from './control-links.ts';
+import type { Authority } from './obedience.ts';
+import type { SimEtcd } from './sim-etcd.ts';
 import type { SimNode } from './sim-node.ts';
+import { SimProcess } from './sim-process.ts';
+import { type Mandate, SimSeat } from './sim-seat.ts';
 
 /** Period of the controller's timer, ms. */
 const CONTROLLER_TICK_MS = 30;
@@ -22,6 +29,8 @@ export interface ControllerSurroundings {
   readonly world: World;
   readonly control: ControlLinks;
   readonly store: TopologyStore;
+  /** Null: there is no lease. */
+  readonly leasing: { readonly etcd: SimEtcd; readonly checks: SeatChecks } | null;
   readonly bootstrap: BootstrapOptions;
   readonly options: Partial<Omit<ControllerOptions, 'bootstrap'>>;
 }
@@ -37,10 +46,15 @@ export class SimController {
   readonly id: string;
   running = false;
   housemate: Housemate | null = null;
+  /** The present one, or the last. */
+  process: SimProcess;
+  /** Null while it is down, and without a lease. */
+  seat: SimSeat | null = null;
   private core: Controller | null = null;
+  private mandate: Mandate | null = null;
+  /** Whether this run has told its housemate the whole topology. */
+  private announced = false;
   private readonly around: ControllerSurroundings;
-  private life = 0;
-  private startedAt = 0;
   private unwatch: () => void = () => {};
   /** Commits told before the store was loaded. */
   private early: StoreCommit[] = [];
@@ -50,23 +64,33 @@ export class SimController {
   constructor(id: string, around: ControllerSurroundings) {
     this.id = id;
     this.around = around;
+    this.process = new SimProcess(around.world, id);
   }
 
   get listening(): boolean {
-    return this.core !== null;
+    return this.core !== null || this.seat !== null;
   }
 
-  /** Starts the process: reads the whole store, then takes part. */
+  /** Whether it runs, and does not stand by. */
+  get isActive(): boolean {
+    return this.running && (this.seat === null || this.core !== null);
+  }
+
+  /** Starts the process: reads the whole store and takes part, or with a lease stands by. */
   start(): void {
-    const { world } = this.around;
+    const { world, store, control, leasing } = this.around;
     world.trace(`${this.id}: starts`);
-    this.life += 1;
     this.running = true;
-    this.startedAt = world.now;
+    this.process = new SimProcess(world, this.id);
     this.early = [];
-    this.heard.clear();
-    this.unwatch = this.around.store.watch((commit) => this.told(commit));
-    this.load(this.life);
+    if (leasing === null) {
+      this.unwatch = store.watch((commit) => this.told(commit));
+      return this.load(this.process);
+    }
+    const desk = { open: (mandate: Mandate) => this.takeOver(mandate), close: () => this.standBy() };
+    this.seat = new SimSeat({ world, ...leasing, process: this.process }, desk);
+    this.housemate?.start();
+    control.started(this.id);
   }
 
   /** Kills the process. */
@@ -74,8 +98,10 @@ export class SimController {
     if (!this.running) return;
     this.around.world.trace(`${this.id}: crashes`);
     this.running = false;
-    this.life += 1;
+    this.process.end();
+    this.seat = null;
     this.core = null;
+    this.mandate = null;
     this.unwatch();
     this.housemate?.crash();
     this.around.control.stopped(this.id);
@@ -83,7 +109,7 @@ export class SimController {
 
   /** Why partitions are not served, as its status says; for failure messages. */
   describe(): string {
-    if (this.core === null) return `${this.id}: ${this.running ? 'loading' : 'down'}`;
+    if (this.core === null) return `${this.id}: ${this.running ? 'loading or standing by' : 'down'}`;
     const { mode, waitingFor, partitions } = this.core.status();
     const { state, moves, stuck } = this.core.moves.status(this.around.world.now);
     const open = moves.filter((move) => move.state !== 'done').map((move) => JSON.stringify(move));
@@ -113,7 +139,7 @@ export class SimController {
 
   /** Asks for something of the moves, when this controller can; false: it cannot now. */
   order(order: (core: Controller, now: number) => void): boolean {
-    if (this.core?.formed !== true) return false;
+    if (this.core?.formed !== true || this.process.paused) return false;
     this.event(order);
     return true;
   }
@@ -146,8 +172,18 @@ export class SimController {
     if (heard !== undefined && heartbeat !== undefined) heard.sequence = heartbeat.sequence;
   }
 
+  /** What a node is told first, by a router with a lease. */
+  welcome(): Authority | null {
+    if (this.seat === null) return null;
+    const { mandate } = this;
+    return mandate?.mayAct()
+      ? { storeId: mandate.state.storeId, term: mandate.term }
+      : { storeId: '', term: 0 };
+  }
+
   nodeMessage(node: string, message: ToController): void {
     const { attachment, heartbeat, sealReplies, reports } = message;
+    this.seat?.hear(node);
     this.hear(node, message);
     this.event((core, now) => {
       if (attachment !== undefined) {
@@ -167,35 +203,58 @@ export class SimController {
     this.event((core, now) => core.nodeDetached(now, node));
   }
 
-  private load(life: number): void {
-    const { world, store, control } = this.around;
-    store.load((error, state) => {
-      if (life !== this.life) return;
-      if (error !== null || state === undefined) {
-        world.schedule(200, () => {
-          if (life === this.life) this.load(life);
-        });
-        return;
+  private load(process: SimProcess): void {
+    const { store, control } = this.around;
+    store.load((error, state) =>
+      process.enter(() => {
+        if (error !== null || state === undefined) return void process.after(200, () => this.load(process));
+        const core = this.makeCore({ store, state, term: 0, mayAct: () => true });
+        this.housemate?.start();
+        this.event((loaded, now) => loaded.load(now, [...state.entries.values()]));
+        for (const commit of this.early) if (commit.revision > state.revision) this.told(commit);
+        control.started(this.id);
+        this.startTicks(core);
+      }),
+    );
+  }
+
+  /** Nodes begin anew, with all their reports. */
+  private takeOver(mandate: Mandate): void {
+    this.around.control.dismiss(this.id);
+    const core = this.makeCore(mandate);
+    this.event((loaded, now) => loaded.load(now, [...mandate.state.entries.values()], mandate.waitedMs));
+    this.startTicks(core);
+  }
+
+  private standBy(): void {
+    this.core = null;
+    this.mandate = null;
+    this.around.control.dismiss(this.id);
+  }
+
+  private makeCore(mandate: Mandate): Controller {
+    const { world, bootstrap, options } = this.around;
+    this.mandate = mandate;
+    this.announced = false;
+    this.heard.clear();
+    this.core = new Controller({ random: world.random, bootstrap, options });
+    return this.core;
+  }
+
+  private startTicks(core: Controller): void {
+    const { process } = this;
+    let tickedAt = process.now();
+    const tick = (): void => {
+      if (core !== this.core) return;
+      if (core.isAtRest && process.now() - tickedAt < PULSE_MS)
+        this.around.world.count('ticks of a controller left out');
+      else {
+        tickedAt = process.now();
+        this.event((ticked, now) => ticked.tick(now));
       }
-      const { random } = world;
-      const core = new Controller({ random, bootstrap: this.around.bootstrap, options: this.around.options });
-      this.core = core;
-      this.housemate?.start();
-      this.event((loaded, now) => loaded.load(now, [...state.entries.values()]));
-      for (const commit of this.early) if (commit.revision > state.revision) this.told(commit);
-      control.started(this.id);
-      let tickedAt = world.now;
-      const tick = (): void => {
-        if (life !== this.life) return;
-        if (core.isAtRest && world.now - tickedAt < PULSE_MS) world.count('ticks of a controller left out');
-        else {
-          tickedAt = world.now;
-          this.event((ticked, now) => ticked.tick(now));
-        }
-        world.schedule(CONTROLLER_TICK_MS, tick);
-      };
-      world.schedule(CONTROLLER_TICK_MS, tick);
-    });
+      process.after(CONTROLLER_TICK_MS, tick);
+    };
+    process.after(CONTROLLER_TICK_MS, tick);
   }
 
   private told(commit: StoreCommit): void {
@@ -206,35 +265,33 @@ export class SimController {
   private event(run: (core: Controller, now: number) => void): void {
     const { core } = this;
     if (core === null) return;
-    try {
-      run(core, this.around.world.now - this.startedAt);
+    guarded(this.around.world, this.id, () => {
+      run(core, this.process.now());
       this.carryOut(core);
-    } catch (error) {
-      if (error instanceof SimulationFailure) throw error;
-      const message = error instanceof Error ? (error.stack ?? error.message) : String(error);
-      throw this.around.world.failure(`${this.id} threw: ${message}`, error);
-    }
+    });
   }
 
   private carryOut(core: Controller): void {
-    const { control, store } = this.around;
+    const { control } = this.around;
     const world: World = this.around.world;
+    const { store, mayAct } = this.mandate!;
+    if (!mayAct()) return;
     const { cas, reads, seals, prepares, push, events, rejections } = core.take();
-    const { life } = this;
     for (const { tag, changes } of cas) {
       store.compareAndSwap(changes, ({ status }) => {
-        if (life === this.life) this.event((told, now) => told.casResult(now, tag, status));
+        if (core === this.core) this.event((told, now) => told.casResult(now, tag, status));
       });
     }
     for (const { tag, keys } of reads) {
       store.read(keys, (error, entries) => {
         const found = error === null && entries !== undefined ? entries : null;
-        if (life === this.life) this.event((told, now) => told.readResult(now, tag, found));
+        if (core === this.core) this.event((told, now) => told.readResult(now, tag, found));
       });
     }
     if (push !== null) {
       control.toNode(this.id, null, { topology: push });
-      this.housemate?.topologyPushed(push);
+      this.housemate?.topologyPushed(this.announced ? push : core.topology());
+      this.announced = true;
     }
     for (const { node, seal } of seals) {
       world.trace(`${this.id} -> ${node}: seal p${seal.partition} e${seal.epoch}`);

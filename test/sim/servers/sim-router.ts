@@ -1,6 +1,7 @@
 /**
  * A simulated router: the production proxy between simulated sessions, in the process of a controller, which gives it the
- * topology. It can crash by itself, and it ends with its controller.
+ * topology. It can crash by itself, and it ends with its controller. While that stands by, it asks the router that has the seat, or
+ * else a node, and serves by the production `KnownTopology`.
  * INVARIANT: nothing of a life that is over has an effect: no timer, no session, no topology.
  */
 import { RingkeepError } from '../../../src/common/errors.ts';
@@ -9,12 +10,17 @@ import { silentLog } from '../../../src/common/log.ts';
 import type { Topology } from '../../../src/common/topology.ts';
 import type { ProxyLimits } from '../../../src/router/proxy/options.ts';
 import { RequestProxy } from '../../../src/router/proxy/proxy.ts';
+import { KnownTopology } from '../../../src/router/shell/known-topology.ts';
 import type { KeyValueHandler, ServerIdentity } from '../../../src/wire/protocol/contract.ts';
 import { RouterChecks } from '../checks/router-checks.ts';
 import { simClock } from '../sim-clock.ts';
 import type { SessionServer, SimSessions } from '../sim-streams.ts';
 import type { World } from '../world.ts';
 import type { Housemate, SimController } from './sim-controller.ts';
+import type { SimNode } from './sim-node.ts';
+
+/** How often a router that stands by looks for news of the topology, ms. */
+const FOLLOW_MS = 20;
 
 /** What a router works with. */
 export interface RouterSurroundings {
@@ -22,6 +28,8 @@ export interface RouterSurroundings {
   readonly sessions: SimSessions;
   readonly limits: Partial<ProxyLimits>;
   readonly inFlightMax: number;
+  readonly nodes: readonly SimNode[];
+  routers(): readonly SimRouter[];
 }
 
 export class SimRouter implements SessionServer, Housemate {
@@ -37,6 +45,8 @@ export class SimRouter implements SessionServer, Housemate {
   private checks: RouterChecks | null = null;
   private serving: KeyValueHandler | null = null;
   private topology: Topology | null = null;
+  /** Null without a lease. */
+  private known: KnownTopology | null = null;
 
   constructor(id: string, controller: SimController, around: RouterSurroundings) {
     this.id = id;
@@ -82,7 +92,10 @@ export class SimRouter implements SessionServer, Housemate {
       const now = proxy.stats().held;
       if (now > held) world.count('router held');
       held = now;
+      if (this.known !== null && !this.hasController()) world.count('router served without a controller');
     });
+    this.known = this.controller.seat === null ? null : new KnownTopology();
+    if (this.known !== null) this.follow(null);
     const known = this.controller.topology();
     if (known !== null) this.topologyPushed(known);
   }
@@ -123,9 +136,37 @@ export class SimRouter implements SessionServer, Housemate {
   topologyPushed(change: Topology): void {
     if (this.proxy === null) return;
     const told = this.topology === null ? this.controller.topology() : change;
-    if (told === null) return;
-    this.topology ??= told;
-    this.proxy.applyTopology(told);
+    if (told !== null) this.take(told);
+  }
+
+  private take(told: Topology): void {
+    this.proxy!.applyTopology(this.known?.take(told) ?? told);
+    this.topology = this.known?.snapshot() ?? told;
+  }
+
+  /** Takes what its source knows, unless that is what it took `last`. */
+  private follow(last: Topology | null): void {
+    const { world } = this.around;
+    simClock(world, this.id, this.aliveNow()).after(FOLLOW_MS, () => {
+      const told = this.controller.isActive ? null : this.source();
+      if (told !== null && told !== last) this.take(told);
+      this.follow(told);
+    });
+  }
+
+  private source(): Topology | null {
+    const { world, sessions, nodes, routers } = this.around;
+    const reached = ({ id }: { id: string }): boolean => sessions.network.reachable(this.id, id);
+    const holder = routers().find(({ controller }) => controller.id === this.controller.seat?.holder);
+    if (holder !== undefined && holder !== this && holder.running && reached(holder)) return holder.topology;
+    const told =
+      nodes.find((node) => node.knownTopology() !== null && reached(node))?.knownTopology() ?? null;
+    if (told !== null && this.topology === null) world.count('router learnt the topology from a node');
+    return told;
+  }
+
+  private hasController(): boolean {
+    return this.around.routers().some(({ controller }) => controller.isActive);
   }
 
   identity(): ServerIdentity {

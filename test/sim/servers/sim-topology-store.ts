@@ -89,10 +89,10 @@ export class SimTopologyStore implements TopologyStore {
       } else if (this.unavailable || fate === 'lost') {
         answer(unknown('UNAVAILABLE', UNAVAILABLE));
       } else if (fate === 'applied-late') {
-        this.#later(LATE_FACTOR * this.#delay(), () => this.#apply(own));
+        this.#later(LATE_FACTOR * this.#delay(), () => this.apply(own));
         answer(unknown('DEADLINE_EXCEEDED', 'no answer in time'));
       } else {
-        const outcome = this.#apply(own);
+        const outcome = this.apply(own);
         answer(fate === 'normal' ? outcome : unknown('DEADLINE_EXCEEDED', 'no answer in time'));
       }
     });
@@ -155,7 +155,8 @@ export class SimTopologyStore implements TopologyStore {
     });
   }
 
-  #apply(changes: readonly StoreChange[]): CasAnswer {
+  /** Decides a compare-and-swap at once: for what carries calls here in its own way. */
+  apply(changes: readonly StoreChange[]): CasAnswer {
     const { answer, commit } = this.#table.compareAndSwap(changes);
     if (commit !== null) {
       this.#options.committed?.(commit);

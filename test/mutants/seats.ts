@@ -1,0 +1,51 @@
+/** Deliberate bugs in the rules by which one of several routers is the controller. */
+import type { Mutant } from './mutant.ts';
+
+/** A part of list.ts. */
+export const SEAT_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'a write to etcd names no term',
+    breaks: [14],
+    edits: [{ in: 'EtcdTopologyStore.commit', call: 'compare.push', to: '0' }],
+    test: 'writes for a controller only while the seat is of its term',
+  },
+  {
+    name: 'a lease is counted from the answer, not from the question',
+    breaks: [15],
+    edits: [{ in: 'Candidacy.observe', first: 'askedAt = now' }],
+    simulation: 'seats',
+    reason: /invariant 15/,
+  },
+  {
+    name: 'a controller goes on until etcd tells it to stop',
+    breaks: [15],
+    edits: [{ in: 'Candidacy.term', read: 'until', to: 'Infinity' }],
+    simulation: 'seats',
+    reason: /invariant 15/,
+  },
+  {
+    name: 'a router keeps its term when it sees another on the seat',
+    breaks: [15],
+    edits: [{ in: 'Candidacy.observe', first: "if (holder === 'another') return 'wait'" }],
+    test: 'gives its term up at once when',
+  },
+  {
+    name: 'a deaf controller never resigns',
+    breaks: [13],
+    edits: [{ in: 'Candidacy.observe', variable: 'isOutdone', to: 'false' }],
+    test: 'passes the seat on from a controller that reaches etcd and no node',
+  },
+  {
+    name: 'a controller that has stood by waits for a dead node as long as a new one',
+    breaks: [13],
+    edits: [{ in: 'Controller.load', call: 'waitedMs', to: '0' }],
+    test: 'has new leaders within 4 s when the controller is killed',
+  },
+  {
+    name: 'a node obeys a superseded controller',
+    breaks: [16],
+    edits: [{ in: 'isSuperseded', returns: 'false' }],
+    simulation: 'seats',
+    reason: /invariant 16/,
+  },
+];

@@ -1,0 +1,166 @@
+/**
+ * Faults of clusters whose controller has a lease: it is killed, paused, deaf or has a slow clock; etcd is slow, without a quorum or
+ * restored; a zone is cut off. In other clusters they do nothing.
+ */
+import type { SimController } from '../servers/sim-controller.ts';
+import { ETCD, type SimEtcd } from '../servers/sim-etcd.ts';
+import { whenMayForget } from './control-faults.ts';
+import type { Fault, Injection } from './injection.ts';
+import { both, cutFor } from './network-faults.ts';
+
+/** A fault that needs etcd. */
+function ofEtcd(inject: (injection: Injection, etcd: SimEtcd) => boolean): Fault {
+  return (injection) => injection.cluster.etcd !== null && inject(injection, injection.cluster.etcd);
+}
+
+/** A fault of the router that has the seat and runs a controller; it waits a second for one. */
+function ofController(
+  inject: (injection: Injection, chosen: SimController, etcd: SimEtcd) => boolean,
+): Fault {
+  return ofEtcd((injection, etcd) => {
+    const poll = (triesLeft: number): void => {
+      const chosen = injection.cluster.controllers.find(({ id }) => id === etcd.keys.seat?.router);
+      if (chosen?.isActive === true && !chosen.process.paused) {
+        if (inject(injection, chosen, etcd)) injection.bites();
+      } else if (triesLeft > 0) injection.unlessHealed(50, () => poll(triesLeft - 1));
+    };
+    poll(20);
+    return false;
+  });
+}
+
+/** Kills the controller, or stops it so that it gives its lease up; then kills a node, before or soon after another takes over. */
+export const killController = ofController((injection, chosen, { leaseMs }) => {
+  if (injection.chance(0.25)) chosen.seat!.leave();
+  chosen.crash();
+  injection.later(injection.between(1, 4) * leaseMs, () => chosen.running || chosen.start());
+  injection.unlessHealed(injection.between(0, 1.5) * leaseMs, () => {
+    const node = injection.victim();
+    if (!node.running) return;
+    injection.restart(node, 'power', 3_000);
+    injection.bites();
+  });
+  return false;
+});
+
+/** Pauses the controller, mostly beyond its lease, and often while etcd's word that it has the seat is on its way. */
+export const pauseController = ofController((injection, chosen, etcd) => {
+  const { world, controllers } = injection.cluster;
+  const { process, seat } = chosen;
+  const awaitsRead = injection.chance(0.5);
+  const durationMs = injection.between(0.7, 2.5) * etcd.leaseMs;
+  const wake = (): void => {
+    if (chosen.process !== process || !process.paused) return;
+    world.trace(`${chosen.id}: resumed`);
+    if (controllers.some((other) => other !== chosen && other.isActive))
+      world.count('controller woke after a takeover');
+    process.resume();
+  };
+  const pause = (): void => {
+    if (chosen.process !== process || !chosen.isActive || process.paused) return;
+    if (awaitsRead && !seat!.isReading) return injection.unlessHealed(1, pause);
+    world.trace(`${chosen.id}: paused`);
+    process.paused = true;
+    injection.bites();
+    // Its proxy cannot be paused: it is as silent.
+    cutOff(injection, 'pause', [routerOf(injection, chosen)], durationMs);
+    injection.later(durationMs, wake);
+  };
+  pause();
+  return false;
+});
+
+/** Slows the controller's clock, so that it renews too late and does not know; often it cannot learn it from etcd either. */
+export const slowClock = ofController((injection, { id, process }, { leaseMs }) => {
+  const rate = injection.between(0.05, 0.4);
+  const durationMs = injection.between(1.5, 4) * leaseMs;
+  injection.trace(`the clock of ${id} runs at ${rate.toFixed(2)}`);
+  process.setRate(rate);
+  injection.later(durationMs, () => process.setRate(1));
+  if (injection.chance(0.7)) cutFor(injection, 'slow clock', both(id, ETCD), durationMs);
+  // Without etcd it has little to say, but to a node that attaches.
+  for (const node of injection.cluster.nodes)
+    injection.unlessHealed(injection.between(leaseMs, durationMs), () =>
+      injection.cluster.control.close(id, node.id),
+    );
+  return true;
+});
+
+/** Cuts the controller off from all nodes, or most, but not from etcd. */
+export const deafController = ofController((injection, { id }) => {
+  const { nodes } = injection.cluster;
+  const spared = injection.chance(0.3) ? injection.pick(nodes) : null;
+  const links = nodes.filter((node) => node !== spared).flatMap((node) => both(node.id, id));
+  return cutFor(injection, `deafness of ${id}`, links, injection.between(2_200, 4_000));
+});
+
+/** Lets etcd take its time: sometimes more than a call waits. */
+export const slowEtcd = ofEtcd((injection, etcd) => {
+  etcd.slowMs = injection.between(0.05, 0.6) * etcd.leaseMs;
+  injection.trace(`etcd takes up to ${etcd.slowMs.toFixed(0)} ms each way`);
+  injection.later(injection.between(200, 2_000), () => {
+    etcd.slowMs = 0;
+  });
+  return true;
+});
+
+/** Takes etcd's quorum away for longer than a lease. */
+export const noQuorum = ofEtcd((injection, etcd) => {
+  loseQuorum(injection, etcd, injection.between(1, 4) * etcd.leaseMs);
+  return true;
+});
+
+function loseQuorum(injection: Injection, etcd: SimEtcd, durationMs: number): void {
+  injection.trace(`etcd has no quorum for ${durationMs.toFixed(0)} ms`);
+  etcd.outages += 1;
+  injection.unlessHealed(durationMs, () => {
+    etcd.outages -= 1;
+  });
+}
+
+/** Restores etcd from a backup, with its leases, terms and revision, or empties it, while all routers run. */
+export const staleEtcd = ofEtcd((injection, etcd) => {
+  const { cluster } = injection;
+  whenMayForget(injection, () => {
+    const formed = etcd.backups.filter(({ topology }) => topology.entries.has('cluster'));
+    const isEmptied = injection.chance(0.1);
+    const backup = isEmptied
+      ? etcd.blank(`store-${etcd.newId()}`)
+      : injection.pick(injection.chance(0.5) ? formed : formed.slice(-12));
+    const what = isEmptied ? 'emptied' : 'restored';
+    injection.trace(`etcd is ${what}, from revision ${etcd.keys.revision} to ${backup.keys.revision}`);
+    cluster.world.count(`etcd ${what}`);
+    injection.bites();
+    etcd.restore(backup);
+    cluster.putStoreBack(backup.topology);
+    if (injection.chance(0.3)) loseQuorum(injection, etcd, injection.between(0, 1.5) * etcd.leaseMs);
+  });
+  return false;
+});
+
+/** Cuts a zone off: its nodes, and a router that loses etcd too. If etcd's leader was there, the others have to elect one. */
+export const zone = ofEtcd((injection, etcd) => {
+  const { nodes, controllers, shape, world } = injection.cluster;
+  const victim = injection.victim();
+  const within = shape.zones === 1 ? [victim] : nodes.filter(({ place }) => place.zone === victim.place.zone);
+  const chosen = injection.pick(controllers);
+  if (chosen.isActive) world.count('zone of the controller cut off');
+  const inside = [...within.map(({ id }) => id), chosen.id, routerOf(injection, chosen)];
+  cutOff(injection, 'loss of a zone', inside, injection.between(1, 3) * etcd.leaseMs + 500);
+  if (injection.chance(0.33)) loseQuorum(injection, etcd, injection.between(0.5, 1) * etcd.leaseMs);
+  return true;
+});
+
+/** The place of the proxy that shares a process with a controller. */
+function routerOf({ cluster }: Injection, controller: SimController): string {
+  return cluster.routers[cluster.controllers.indexOf(controller)]!.id;
+}
+
+/** Cuts places off from all others, clients and etcd included. */
+function cutOff(injection: Injection, what: string, inside: readonly string[], durationMs: number): void {
+  const { nodes, controllers, routers, clients } = injection.cluster;
+  const links = [ETCD, ...[...nodes, ...controllers, ...routers, ...clients].map(({ id }) => id)]
+    .filter((place) => !inside.includes(place))
+    .flatMap((place) => inside.flatMap((cut) => both(cut, place)));
+  cutFor(injection, what, links, durationMs);
+}

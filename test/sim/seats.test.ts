@@ -1,0 +1,38 @@
+/** The faults of controllers with a lease really occur, and break no promise; and the checks would tell if there were no fence. */
+import { afterEach, describe, expect, it, vi } from 'vitest';
+import { SEAT_FAULT_KINDS } from './faults/nemesis.ts';
+import { type SimulationOptions, simulate } from './run.ts';
+import { TermStore } from './servers/term-store.ts';
+import { onlyFaults } from './shrink.ts';
+import { SEAT_PATHS } from './summary.ts';
+
+const SEEDS = 40;
+const SEATS: SimulationOptions = {
+  leased: true,
+  shape: { clients: 1 },
+  faults: onlyFaults([...SEAT_FAULT_KINDS, 'crash', 'store']),
+  faultEveryMs: 350,
+};
+
+/** Runs the seeds, and returns the names of the paths that they have taken, each once for a seed. */
+function pathsOf(options: SimulationOptions): string[] {
+  return Array.from({ length: SEEDS }, (_, at) => [...simulate(at + 1, options).counts.keys()]).flat();
+}
+
+afterEach(() => {
+  vi.restoreAllMocks();
+});
+
+describe('faults of controllers with a lease', { timeout: 300_000 }, () => {
+  it('each strike in a fifth of the seeds, and lead to every state that is of interest', () => {
+    const paths = pathsOf(SEATS);
+    const seedsWith = (kind: string): number => paths.filter((path) => path === `fault ${kind}`).length;
+    expect(SEAT_FAULT_KINDS.filter((kind) => seedsWith(kind) < SEEDS / 5)).toEqual([]);
+    expect(SEAT_PATHS.filter((path) => !paths.includes(path))).toEqual([]);
+  });
+
+  it('fail the checks when writes name no term', () => {
+    vi.spyOn(TermStore.prototype, 'isInTerm').mockReturnValue(true);
+    expect(() => pathsOf(SEATS)).toThrow('invariant 14');
+  });
+});

@@ -1,0 +1,48 @@
+/**
+ * How a simulated router calls etcd. Production awaits promises, which cannot run on virtual time; here a task is a generator, and
+ * `yield*` stands where production has `await`.
+ * INVARIANT: a task goes on only inside its process: not while that is paused, and never after its end.
+ */
+import { RingkeepError } from '../../../src/common/errors.ts';
+import type { SimEtcd } from './sim-etcd.ts';
+import type { SimProcess } from './sim-process.ts';
+
+interface Call {
+  readonly timeoutMs: number;
+  readonly isLocal: boolean;
+  /** Runs in etcd. */
+  effect(): unknown;
+}
+
+/** Work that waits for etcd now and then. */
+export type Task<T = void> = Generator<Call, T, unknown>;
+
+/** Has `effect` run in etcd, and returns its result. Throws RingkeepError UNAVAILABLE if that is not here in time. */
+export function* call<T>(timeoutMs: number, effect: () => T, isLocal = false): Task<T> {
+  return (yield { timeoutMs, effect, isLocal }) as T;
+}
+
+/** Begins a task. */
+export function launch(etcd: SimEtcd, process: SimProcess, task: Task): void {
+  const follow = (step: IteratorResult<Call, void>): void => {
+    if (step.done) return;
+    const { timeoutMs, effect, isLocal } = step.value;
+    let isOpen = true;
+    const cancel = process.after(timeoutMs, () => {
+      isOpen = false;
+      follow(task.throw(new RingkeepError('UNAVAILABLE', 'etcd does not answer', 'unknown')));
+    });
+    const take = (result: unknown): void => {
+      cancel();
+      if (isOpen) follow(task.next(result));
+    };
+    etcd.carry(process.id, effect, (result) => process.enter(() => take(result)), isLocal);
+  };
+  follow(task.next());
+}
+
+/** Returns what a task has caught if it is an expected failure; throws it otherwise. */
+export function expected(error: unknown): RingkeepError {
+  if (error instanceof RingkeepError) return error;
+  throw error;
+}

@@ -1,0 +1,192 @@
+/**
+ * etcd as routers use it: leases, the controller's key, the routers' keys, and the head that guards the entries of the topology store.
+ * It is one place of the network, with a quorum or without. Who asks it, and what for, is in `sim-seat.ts` and `term-store.ts`.
+ * INVARIANT: no lease ends early, save by `revoke` and `restore`; none ends without a quorum, and all begin anew when that is back.
+ * INVARIANT: a call takes effect at most once, perhaps long after its caller has given up.
+ */
+import type { StoreState } from '../../../src/router/store/topology-store.ts';
+import type { Network } from '../network.ts';
+import type { World } from '../world.ts';
+import type { SimTopologyStore } from './sim-topology-store.ts';
+
+/** Its place in the network. */
+export const ETCD = 'etcd';
+
+/** Time between two looks for leases that have run out, ms. */
+const SWEEP_MS = 25;
+/** Each way of a call takes up to this while nothing ails it, ms. */
+const DELAY_MS = 4;
+
+/** The controller's key; the term is the revision that has made it. */
+export interface SeatKey {
+  readonly router: string;
+  readonly lease: number;
+  readonly term: number;
+}
+
+/** What a read shows. */
+export interface EtcdKeys {
+  readonly revision: number;
+  readonly seat: SeatKey | null;
+  /** By lease: how many nodes each router hears. */
+  readonly listings: ReadonlyMap<number, number>;
+  /** `text` is another one after every write of entries, and never comes again. */
+  readonly head: Pick<StoreState, 'storeId' | 'revision'> & { readonly text: number };
+}
+
+/** All of it at one moment. */
+export interface EtcdBackup {
+  readonly keys: EtcdKeys;
+  readonly leases: readonly number[];
+  readonly topology: StoreState;
+}
+
+export class SimEtcd {
+  readonly leaseMs: number;
+  readonly topology: SimTopologyStore;
+  keys: EtcdKeys;
+  /** What it held after every write, the first one first. */
+  readonly backups: EtcdBackup[] = [];
+  /** By place: told that the seat or a listing has changed, if it can be reached. */
+  readonly watchers = new Map<string, () => void>();
+  /** How many faults keep it from a quorum. */
+  outages = 0;
+  /** Each way of a call takes up to so much longer. */
+  slowMs = 0;
+  restoredAt = Number.NEGATIVE_INFINITY;
+  private readonly world: World;
+  private readonly network: Network;
+  private readonly isUnsure: () => boolean;
+  /** When each ends. */
+  private leases = new Map<number, number>();
+  private hadQuorum = true;
+  private lastId = 0;
+
+  /** While `isUnsure`, many calls and answers are lost or late. */
+  constructor(network: Network, topology: SimTopologyStore, leaseMs: number, isUnsure: () => boolean) {
+    this.network = network;
+    this.world = network.world;
+    this.topology = topology;
+    this.leaseMs = leaseMs;
+    this.isUnsure = isUnsure;
+    this.keys = this.blank(topology.state().storeId).keys;
+    const sweep = (): void => {
+      this.sweep();
+      this.world.schedule(SWEEP_MS, sweep);
+    };
+    sweep();
+  }
+
+  get hasQuorum(): boolean {
+    return this.outages === 0 && !this.topology.unavailable;
+  }
+
+  /** Returns a number that it has never returned. */
+  newId(): number {
+    this.lastId += 1;
+    return this.lastId;
+  }
+
+  /**
+   * Carries a call here and its answer back; either may be lost. `isLocal`: a member that still takes itself for the leader answers it
+   * without a quorum, as it does a renewal.
+   */
+  carry<T>(from: string, effect: () => T, answer: (result: T) => void, isLocal = false): void {
+    const { world, network, restoredAt } = this;
+    const isUnlucky = (): boolean => this.isUnsure() && world.chance(0.2);
+    const arrive = (): void => {
+      if (restoredAt !== this.restoredAt) return;
+      const isTaken = this.hasQuorum || (isLocal && world.chance(0.3));
+      if (network.isCut(from, ETCD) || !isTaken || isUnlucky()) {
+        // Sent again by TCP, or committed by the next leader.
+        if (world.chance(0.6)) world.schedule(world.between(0, this.leaseMs), arrive);
+        return;
+      }
+      this.sweep();
+      const result = effect();
+      world.schedule(this.delay(), () => {
+        if (!network.isCut(ETCD, from) && !isUnlucky()) answer(result);
+      });
+    };
+    world.schedule(this.delay(), arrive);
+  }
+
+  grant(lease: number): void {
+    this.leases.set(lease, this.world.now + this.leaseMs);
+  }
+
+  /** Returns whether the lease was still there. */
+  renew(lease: number): boolean {
+    if (this.leases.has(lease)) this.grant(lease);
+    return this.leases.has(lease);
+  }
+
+  /** Ends a lease, and with it its keys. */
+  revoke(lease: number): void {
+    const { seat, listings } = this.keys;
+    if (!this.leases.delete(lease) || (seat?.lease !== lease && !listings.has(lease))) return;
+    if (seat?.lease === lease) this.world.trace(`etcd: term ${seat.term} of ${seat.router} is over`);
+    const others = new Map([...listings].filter(([other]) => other !== lease));
+    this.write({ seat: seat?.lease === lease ? null : seat, listings: others });
+  }
+
+  list(lease: number, hears: number): void {
+    if (this.leases.has(lease)) this.write({ listings: new Map(this.keys.listings).set(lease, hears) });
+  }
+
+  /** Writes the controller's key if there is none. */
+  claim(router: string, lease: number): void {
+    if (this.keys.seat !== null || !this.leases.has(lease)) return;
+    const term = this.keys.revision + 1;
+    this.world.trace(`etcd: term ${term} of ${router} begins`);
+    this.world.count('term begun');
+    this.write({ seat: { router, lease, term } });
+  }
+
+  /** Ends a transaction that has written entries of the topology store. */
+  moveHead(): void {
+    const { storeId, revision } = this.topology.state();
+    this.write({ head: { storeId, revision, text: this.newId() } });
+  }
+
+  /** What an etcd holds that has never been written to. */
+  blank(storeId: string): EtcdBackup {
+    const head = { storeId, revision: 0, text: this.newId() };
+    const keys = { revision: 1, seat: null, listings: new Map(), head };
+    return { keys, leases: [], topology: { storeId, revision: 0, entries: new Map() } };
+  }
+
+  /** Takes keys and leases from a backup; no call that is on its way arrives. The entries are the caller's to put back. */
+  restore({ keys, leases }: EtcdBackup): void {
+    this.restoredAt = this.world.now;
+    this.keys = keys;
+    this.leases = new Map();
+    for (const lease of leases) this.grant(lease);
+  }
+
+  private write(change: Partial<EtcdKeys>): void {
+    const { world, network } = this;
+    this.keys = { ...this.keys, ...change, revision: this.keys.revision + 1 };
+    this.backups.push({ keys: this.keys, leases: [...this.leases.keys()], topology: this.topology.state() });
+    if (change.head !== undefined) return;
+    for (const [place, hint] of this.watchers)
+      world.schedule(this.delay(), () => network.isCut(ETCD, place) || hint());
+  }
+
+  private sweep(): void {
+    const { world, hadQuorum, hasQuorum } = this;
+    this.hadQuorum = hasQuorum;
+    if (!hasQuorum) return;
+    for (const [lease, endsAt] of this.leases) {
+      const isOver = endsAt <= world.now;
+      if (!hadQuorum) {
+        if (isOver) world.count('lease extended after a time without quorum');
+        this.grant(lease);
+      } else if (isOver) this.revoke(lease);
+    }
+  }
+
+  private delay(): number {
+    return this.world.between(0, DELAY_MS + this.slowMs);
+  }
+}

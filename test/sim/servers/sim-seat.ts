@@ -1,0 +1,202 @@
+/**
+ * A simulated router's standing in etcd: the steps of src/router/seat/etcd-seat.ts and what src/router/shell/control-desk.ts remembers
+ * of nodes, on virtual time. The production `Candidacy` decides. Moves of the topology to another store are not simulated.
+ * INVARIANT: a controller run ends with the certainty of its term, and where etcd has gone back in time. The next one loads anew.
+ */
+import { FIRST_CONTACT_MS } from '../../../src/common/limits.ts';
+import { Candidacy } from '../../../src/router/seat/candidacy.ts';
+import type { StoreState, TopologyStore } from '../../../src/router/store/topology-store.ts';
+import { call, expected, launch, type Task } from './etcd-caller.ts';
+import type { SeatKey } from './sim-etcd.ts';
+import { type EtcdSurroundings, TermStore } from './term-store.ts';
+
+/** By what right a router is the controller. */
+export interface Mandate {
+  readonly store: Pick<TopologyStore, 'read' | 'compareAndSwap'>;
+  readonly state: StoreState;
+  /** 0: there is no lease. */
+  readonly term: number;
+  /** Asked before anything is sent or written; who says no ends the run. */
+  mayAct(): boolean;
+  /** See `Controller.load`. */
+  readonly waitedMs?: (node: string) => number;
+}
+
+/** What begins and ends controller runs. */
+export interface Desk {
+  open(mandate: Mandate): void;
+  close(): void;
+}
+
+/** As in control-desk.ts. */
+const HEARD_MS = 1_500;
+const RETURN_MS = { least: 500, most: 1_500 };
+
+export class SimSeat {
+  /** The router that had the seat at the last look. */
+  holder: string | null = null;
+  /** A look waits for the answer to its read. */
+  isReading = false;
+  private readonly around: EtcdSurroundings;
+  private readonly desk: Desk;
+  private readonly candidacy = new Candidacy();
+  private readonly heardAt = new Map<string, number>();
+  private lease = 0;
+  private revision = 0;
+  /** From when a controller run is being opened; its store, from when it is open. */
+  private run: { readonly seat: SeatKey; store: TermStore | null } | null = null;
+  private lastTerm = 0;
+  private isLooking = false;
+  private looksAgain = false;
+  private cancelLook = (): void => {};
+
+  constructor(around: EtcdSurroundings, desk: Desk) {
+    this.around = around;
+    this.desk = desk;
+    const { etcd, process } = around;
+    etcd.watchers.set(process.id, () => process.enter(() => this.lookNow()));
+    this.lookNow();
+  }
+
+  /** A node has said something on its control stream. */
+  hear(node: string): void {
+    this.heardAt.set(node, this.around.process.now());
+  }
+
+  /** Gives the lease up, as the last thing that its process does. */
+  leave(): void {
+    const { etcd, process } = this.around;
+    const { lease } = this;
+    this.endRun('it leaves');
+    launch(
+      etcd,
+      process,
+      call(etcd.leaseMs, () => etcd.revoke(lease)),
+    );
+  }
+
+  private hears(): number {
+    const since = this.around.process.now() - HEARD_MS;
+    return [...this.heardAt.values()].filter((at) => at >= since).length;
+  }
+
+  private waitedMs(node: string): number {
+    const heardAt = this.heardAt.get(node);
+    const deadAt = heardAt === undefined ? FIRST_CONTACT_MS : heardAt + RETURN_MS.most;
+    return FIRST_CONTACT_MS - Math.max(RETURN_MS.least, deadAt - this.around.process.now());
+  }
+
+  private lookNow(): void {
+    this.looksAgain = this.isLooking;
+    if (this.isLooking) return;
+    this.isLooking = true;
+    this.cancelLook();
+    launch(this.around.etcd, this.around.process, this.lookAndPlan());
+  }
+
+  private *lookAndPlan(): Task {
+    const { etcd, process } = this.around;
+    let pauseMs = etcd.leaseMs / 4;
+    try {
+      yield* this.look();
+    } catch (error) {
+      expected(error);
+      pauseMs = etcd.leaseMs / 20;
+    }
+    this.isLooking = false;
+    this.isReading = false;
+    this.cancelLook = process.after(this.looksAgain ? 0 : pauseMs, () => this.lookNow());
+  }
+
+  private *look(): Task {
+    const { etcd, process } = this.around;
+    const { leaseMs } = etcd;
+    const askedAt = process.now();
+    yield* this.renew();
+    const { lease } = this;
+    const store = this.run?.store;
+    const written = store?.revision ?? 0;
+    this.isReading = true;
+    const { revision, seat, listings, head } = yield* call(leaseMs / 3, () => etcd.keys);
+    this.isReading = false;
+    if (revision < this.revision) this.endRun('etcd has gone back');
+    this.revision = revision;
+    this.holder = seat?.router ?? null;
+    const step = this.candidacy.observe(process.now(), {
+      askedAt,
+      leaseMs,
+      holder: seat === null ? 'nobody' : seat.lease === lease ? seat.term : 'another',
+      isOpen: true,
+      hears: this.hears(),
+      othersHear: Math.max(0, ...[...listings].map(([other, hears]) => (other === lease ? 0 : hears))),
+    });
+    if (step !== 'hold') this.endRun(step === 'resign' ? 'it resigns' : 'it has lost the seat');
+    else if (this.mayAct() && head.storeId !== (this.run?.store ?? head).storeId)
+      this.endRun('etcd holds another topology');
+    else if (store === this.run?.store && head.revision < written) this.endRun('the topology has gone back');
+    else if (this.run === null) launch(etcd, process, this.beginRun(seat!));
+    if (step === 'resign') return yield* call(leaseMs / 3, () => etcd.revoke(lease));
+    const hears = this.hears();
+    if (listings.get(lease) !== hears) yield* call(leaseMs / 3, () => etcd.list(lease, hears));
+    if (step !== 'claim') return;
+    yield* call(leaseMs / 3, () => etcd.claim(process.id, lease));
+    this.looksAgain = true;
+  }
+
+  private *renew(): Task {
+    const { etcd } = this.around;
+    const { lease } = this;
+    if (lease !== 0 && (yield* call(etcd.leaseMs / 3, () => etcd.renew(lease), true))) return;
+    this.candidacy.forget();
+    this.endRun('its lease has run out');
+    const next = etcd.newId();
+    this.lease = next;
+    yield* call(etcd.leaseMs / 3, () => etcd.grant(next));
+  }
+
+  private mayAct(): boolean {
+    if (this.candidacy.term(this.around.process.now()) === this.run?.seat.term) return true;
+    this.endRun('its lease was not renewed in time');
+    return false;
+  }
+
+  private *beginRun(seat: SeatKey): Task {
+    const { etcd, checks, process } = this.around;
+    const run = { seat, store: null as TermStore | null };
+    const isPresent = (): boolean => this.run === run;
+    const mayAct = (): boolean => {
+      if (!isPresent() || !this.mayAct()) return false;
+      checks.acts(process, seat);
+      return true;
+    };
+    this.run = run;
+    try {
+      const head = yield* call(etcd.leaseMs / 2, () => etcd.keys.head);
+      const store = new TermStore(this.around, seat, head, (why) => isPresent() && this.endRun(why));
+      const state = yield* store.transact(() => etcd.topology.state());
+      if (!mayAct()) return;
+      run.store = store;
+      this.note(seat.term === this.lastTerm ? 'begun again in its term' : 'begun', seat);
+      this.lastTerm = seat.term;
+      const waited = this.hears() > 0 && { waitedMs: (node: string) => this.waitedMs(node) };
+      this.desk.open({ store, state, term: seat.term, mayAct, ...waited });
+    } catch (error) {
+      expected(error);
+      if (isPresent()) this.run = null;
+    }
+  }
+
+  private endRun(reason: string): void {
+    const { run } = this;
+    this.run = null;
+    if (run?.store == null) return;
+    this.note(`ended: ${reason}`, run.seat);
+    this.desk.close();
+  }
+
+  private note(what: string, { router, term }: SeatKey): void {
+    const { world } = this.around;
+    world.count(`controller run ${what}`);
+    world.trace(`${router}: term ${term}, run ${what}`);
+  }
+}

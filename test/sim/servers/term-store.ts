@@ -1,0 +1,143 @@
+/**
+ * The topology store of one controller run in the simulated etcd, after src/router/store/etcd-topology-store.ts: calls go in groups,
+ * one at a time, each on condition that the seat is of its term and the head the one that it knows. Equal heads mean equal entries, so
+ * it needs no copy of them.
+ * INVARIANT: once its term is over, or etcd holds another store or an older one than was seen, every call fails.
+ */
+import { RingkeepError } from '../../../src/common/errors.ts';
+import type { StoreChange, StoreEntry, StoreKey } from '../../../src/router/controller/index.ts';
+import type { CasAnswer, TopologyCallback } from '../../../src/router/store/topology-store.ts';
+import type { SeatChecks } from '../checks/seat-checks.ts';
+import type { World } from '../world.ts';
+import { call, expected, launch, type Task } from './etcd-caller.ts';
+import type { EtcdKeys, SeatKey, SimEtcd } from './sim-etcd.ts';
+import type { SimProcess } from './sim-process.ts';
+
+/** What a seat and its stores work with. */
+export interface EtcdSurroundings {
+  readonly world: World;
+  readonly etcd: SimEtcd;
+  readonly checks: SeatChecks;
+  readonly process: SimProcess;
+}
+
+interface Job {
+  /** Runs in etcd; returns what tells its caller. */
+  decide(): () => void;
+  fail(error: RingkeepError): void;
+}
+
+export class TermStore {
+  private readonly around: EtcdSurroundings;
+  private readonly seat: SeatKey;
+  private readonly onLost: (why: string) => void;
+  private readonly waiting: Job[] = [];
+  private head: EtcdKeys['head'];
+  private isBusy = false;
+  private lost: RingkeepError | null = null;
+
+  constructor(
+    around: EtcdSurroundings,
+    seat: SeatKey,
+    head: EtcdKeys['head'],
+    onLost: (why: string) => void,
+  ) {
+    this.around = around;
+    this.seat = seat;
+    this.head = head;
+    this.onLost = onLost;
+  }
+
+  get storeId(): string {
+    return this.head.storeId;
+  }
+
+  /** Of the topology, as it was last read or written. */
+  get revision(): number {
+    return this.head.revision;
+  }
+
+  read(keys: readonly StoreKey[], done: TopologyCallback<readonly StoreEntry[]>): void {
+    const decide = (): (() => void) => {
+      const { entries } = this.around.etcd.topology.state();
+      return () =>
+        done(
+          null,
+          keys.flatMap((key) => entries.get(key) ?? []),
+        );
+    };
+    this.enqueue({ decide, fail: done });
+  }
+
+  compareAndSwap(changes: readonly StoreChange[], done: (answer: CasAnswer) => void): void {
+    const { etcd, checks } = this.around;
+    const own = structuredClone(changes);
+    const decide = (): (() => void) => {
+      const answer = etcd.topology.apply(own);
+      if (answer.status === 'ok') checks.wrote(this.seat);
+      return () => done(answer);
+    };
+    this.enqueue({ decide, fail: (error) => done({ status: 'unknown', error }) });
+  }
+
+  /** Has `effect` run in etcd under both conditions, and returns its result. Throws RingkeepError. */
+  *transact<T>(effect: () => T): Task<T> {
+    const { etcd, world } = this.around;
+    for (;;) {
+      if (this.lost !== null) throw this.lost;
+      const { head } = this;
+      const { done, keys } = yield* call(etcd.leaseMs / 2, () => {
+        const isInTerm = this.isInTerm(etcd.keys);
+        if (!isInTerm) world.count('call of a term that is over refused');
+        const done = isInTerm && etcd.keys.head.text === head.text ? { result: effect() } : null;
+        if (etcd.topology.state().revision !== etcd.keys.head.revision) etcd.moveHead();
+        return { done, keys: etcd.keys };
+      });
+      if (done === null) this.catchUp(keys);
+      this.head = keys.head;
+      if (done !== null) return done.result;
+    }
+  }
+
+  /** The fence. */
+  isInTerm({ seat }: EtcdKeys): boolean {
+    return seat?.term === this.seat.term;
+  }
+
+  private catchUp(keys: EtcdKeys): void {
+    if (!this.isInTerm(keys)) this.lose('its term is over');
+    if (keys.head.storeId !== this.storeId) this.lose('etcd holds another topology');
+    if (keys.head.revision < this.head.revision) this.lose('the topology has gone back');
+    this.around.world.count('write without an answer found in etcd');
+  }
+
+  private lose(why: string): never {
+    this.lost = new RingkeepError('UNAVAILABLE', why);
+    this.onLost(why);
+    throw this.lost;
+  }
+
+  private enqueue(job: Job): void {
+    const { etcd, process } = this.around;
+    this.waiting.push(job);
+    if (this.isBusy) return;
+    this.isBusy = true;
+    process.after(0, () => launch(etcd, process, this.work()));
+  }
+
+  /** Goes on after the end of its run, as in production. */
+  private *work(): Task {
+    while (this.waiting.length > 0) {
+      const group = this.waiting.splice(0);
+      let answers: (() => void)[];
+      try {
+        answers = yield* this.transact(() => group.map((job) => job.decide()));
+      } catch (error) {
+        const failure = expected(error);
+        answers = group.map((job) => () => job.fail(failure));
+      }
+      for (const answer of answers) answer();
+    }
+    this.isBusy = false;
+  }
+}

@@ -1,0 +1,169 @@
+/** One loss at a time in a cluster of three zones and two routers, with the lease of production: what goes on, and how soon. */
+import { describe, expect, it } from 'vitest';
+import { DEFAULT_READ, SINGLE, type WorkloadClient } from './clients/workload.ts';
+import { Cluster, drawShape } from './cluster.ts';
+import type { SimController } from './servers/sim-controller.ts';
+import { ETCD, type SimEtcd } from './servers/sim-etcd.ts';
+import type { SimNode } from './servers/sim-node.ts';
+import { World } from './world.ts';
+
+const SHAPE = {
+  ...{ nodes: 3, spares: 0, zones: 3, partitions: 3, replicationFactor: 3 },
+  ...{ controllers: 2, leaseMs: 2_000, datagrams: false, sessionWindowMs: 600_000 },
+};
+
+/** A cluster that is formed and has taken writes. */
+class Scene {
+  readonly world: World;
+  readonly cluster: Cluster;
+  readonly etcd: SimEtcd;
+  /** The controller at the beginning, and the router that stands by. */
+  readonly first: SimController;
+  readonly second: SimController;
+  private readonly client: WorkloadClient;
+
+  constructor(seed: number) {
+    this.world = new World(seed);
+    this.cluster = new Cluster(this.world, drawShape(this.world, SHAPE));
+    this.etcd = this.cluster.etcd!;
+    for (const each of [...this.cluster.nodes, ...this.cluster.controllers]) each.start();
+    this.within(10_000, 'leaders', () => this.isLedWithout(null));
+    this.wait(3_000);
+    this.first = this.cluster.controller!;
+    this.second = this.cluster.controllers.find((each) => each !== this.first)!;
+    this.client = this.cluster.addClient('u1', 0, true);
+    this.writesWithin(1_000);
+  }
+
+  /** A node that leads a partition. */
+  get leader(): SimNode {
+    return this.cluster.nodes.find(({ id }) => id === this.cluster.invariants.record(0)!.leader!.node)!;
+  }
+
+  wait(durationMs: number): void {
+    this.world.run(this.world.now + durationMs);
+  }
+
+  within(limitMs: number, what: string, holds: () => boolean): void {
+    this.world.run(this.world.now + limitMs, holds);
+    this.world.check(holds(), () => `${what}: not within ${limitMs} ms`);
+  }
+
+  isLedWithout(node: SimNode | null): boolean {
+    const records = this.cluster.ghosts.map(({ partition }) => this.cluster.invariants.record(partition));
+    return records.every((record) => record?.established === true && record.leader?.node !== node?.id);
+  }
+
+  /** Every partition takes a write through a router. */
+  writesWithin(limitMs: number): void {
+    const open = new Set(this.cluster.workload.keys.slice(0, 2 * SHAPE.partitions));
+    const put = (key: string): void =>
+      this.client.run(
+        { kind: 'put', key, ack: 'quorum', condition: null, ttlMs: 0, ...DEFAULT_READ, ...SINGLE },
+        (applied) => (applied ? open.delete(key) : this.world.schedule(50, () => put(key))),
+      );
+    for (const key of open) put(key);
+    this.within(limitMs, 'writes', () => open.size === 0);
+  }
+
+  cut(inside: readonly string[], outside: readonly string[]): void {
+    for (const one of inside) {
+      for (const other of outside.filter((place) => !inside.includes(place))) {
+        this.cluster.network.cut(one, other);
+        this.cluster.network.cut(other, one);
+      }
+    }
+  }
+}
+
+describe.each([1, 2, 4])('with a lease, seed %i', (seed) => {
+  it('has new leaders within 4 s when the controller is killed, and then a node', () => {
+    const scene = new Scene(seed);
+    const { leader, first } = scene;
+    first.crash();
+    scene.cluster.stopNode(leader, 'power');
+    scene.within(4_000, 'new leaders', () => scene.isLedWithout(leader));
+    scene.writesWithin(2_000);
+  });
+
+  it('serves through a minute without a quorum, also by routers started meanwhile, and fails over 5 s after it', () => {
+    const scene = new Scene(seed);
+    const { cluster, etcd } = scene;
+    etcd.outages = 1;
+    scene.wait(30_000);
+    expect(cluster.controller).toBeUndefined();
+    scene.writesWithin(1_000);
+    for (const each of cluster.controllers) each.crash();
+    for (const each of cluster.controllers) each.start();
+    scene.wait(30_000);
+    scene.writesWithin(2_000);
+    const { leader } = scene;
+    cluster.stopNode(leader, 'power');
+    etcd.outages = 0;
+    scene.within(5_000, 'new leaders', () => scene.isLedWithout(leader));
+  });
+
+  it('takes writes within 8 s when the zone of the controller and of the leader of etcd is cut off', () => {
+    const scene = new Scene(seed);
+    const { cluster, etcd, first, leader, world } = scene;
+    const { nodes, controllers, routers } = cluster;
+    const places = [...nodes, ...controllers, ...routers].map(({ id }) => id);
+    scene.cut([leader.id, first.id, routers[controllers.indexOf(first)]!.id], [...places, ETCD, 'u1']);
+    etcd.outages = 1;
+    world.schedule(2_000, () => {
+      etcd.outages = 0;
+    });
+    scene.writesWithin(8_000);
+    expect(cluster.checks.lost()).toEqual([]);
+  });
+
+  it('is changed in nothing by a controller that wakes after 30 s', () => {
+    const scene = new Scene(seed);
+    const { cluster, etcd, first, second, leader } = scene;
+    first.process.paused = true;
+    cluster.stopNode(leader, 'power');
+    scene.wait(30_000);
+    expect(scene.isLedWithout(leader)).toBe(true);
+    const { seat, head } = etcd.keys;
+    first.process.resume();
+    expect([first.isActive, second.isActive]).toEqual([false, true]);
+    scene.wait(3_000);
+    expect(etcd.keys).toMatchObject({ seat, head });
+    scene.writesWithin(1_000);
+  });
+
+  it('passes the seat on from a controller that reaches etcd and no node', () => {
+    const scene = new Scene(seed);
+    const { cluster, first, second } = scene;
+    scene.cut(
+      [first.id],
+      cluster.nodes.map(({ id }) => id),
+    );
+    scene.within(4_000, 'a takeover', () => second.isActive);
+    scene.within(2_000, 'leaders', () => scene.isLedWithout(null));
+    const { leader } = scene;
+    cluster.stopNode(leader, 'power');
+    scene.within(4_000, 'new leaders', () => scene.isLedWithout(leader));
+  });
+
+  it('rebuilds what an etcd has forgotten that is restored under a running controller', () => {
+    const scene = new Scene(seed);
+    const { cluster, etcd, leader, world } = scene;
+    const backup = etcd.backups.at(-1)!;
+    cluster.stopNode(leader, 'power');
+    scene.within(4_000, 'new leaders', () => scene.isLedWithout(leader));
+    etcd.restore(backup);
+    cluster.putStoreBack(backup.topology);
+    scene.within(4_000, 'new leaders', () => scene.isLedWithout(leader));
+    expect(world.counts.get('controller record_rebuilt')).toBeGreaterThan(0);
+    scene.writesWithin(2_000);
+  });
+
+  it('writes nothing to etcd while nothing happens', () => {
+    const scene = new Scene(seed);
+    scene.wait(10_000);
+    const { revision } = scene.etcd.keys;
+    scene.wait(20_000);
+    expect(scene.etcd.keys.revision).toBe(revision);
+  });
+});
