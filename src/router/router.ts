@@ -116,6 +116,7 @@ class Router {
     this.#addresses = new AddressChecks({ connector, addressOf, log, clock: systemClock, protocolMax });
     this.#proxy = new RequestProxy({
       ...{ connector, addressOf, unavailable, log, protocolMax },
+      id: settings.id,
       waitingFor: () => this.#controllerStatus().waitingFor,
       limits: options.limits ?? {},
     });

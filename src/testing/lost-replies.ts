@@ -30,6 +30,7 @@ export class LostReplies {
             return connection.bufferedBytes;
           },
           reply: (replies) => connection.reply(replies.map((reply) => this.#pass(reply, writes))),
+          tellRouters: (routers) => connection.tellRouters?.(routers),
           goaway: () => connection.goaway(),
           fail: (error) => connection.fail(error),
           close: () => connection.close(),

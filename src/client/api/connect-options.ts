@@ -27,6 +27,10 @@ export interface ConnectOptions {
   readonly endpoints: readonly string[];
   /** `routed` (default): through a router. `direct`: one hop to each partition's leader. */
   readonly mode?: 'routed' | 'direct';
+  /** The zone that this process runs in, as `--zone` of routers and nodes names it. Routers there are preferred; with mode `direct`, replicas there. */
+  readonly zone?: string;
+  /** Whether to use the routers that the cluster tells of, beside the endpoints; default true. */
+  readonly discover?: boolean;
   /** Time of an operation with all its retries, in ms; default 10,000. A wait for its turn does not count while those before it are answered. */
   readonly requestTimeoutMs?: number;
   /** Time to open one connection, in ms. */
@@ -66,6 +70,8 @@ export interface ResolvedOptions extends Required<Omit<ConnectOptions, 'ack' | '
 const CONNECT_NAMES: ReadonlySet<string> = new Set([
   'endpoints',
   'mode',
+  'zone',
+  'discover',
   'requestTimeoutMs',
   'connectTimeoutMs',
   'codec',
@@ -136,8 +142,10 @@ export function resolveOptions(
   if (!isUrl) checkNames('connect', target, CONNECT_NAMES);
   const given: Partial<ConnectOptions> = isUrl ? more : { ...target, ...more };
   if (isUrl && given.endpoints !== undefined) throw invalid('endpoints are given by the URL already');
-  const { mode = 'routed' } = given;
+  const { mode = 'routed', zone = '', discover = true } = given;
   if (mode !== 'routed' && mode !== 'direct') throw invalid('mode must be routed or direct');
+  if (typeof zone !== 'string') throw invalid('zone must be a string');
+  if (typeof discover !== 'boolean') throw invalid('discover must be true or false');
   if (given.recorder !== undefined && typeof given.recorder !== 'function') {
     throw invalid('recorder must be a function');
   }
@@ -146,6 +154,8 @@ export function resolveOptions(
   return {
     endpoints: isUrl ? parseClusterUrl(target).map(formatAddress) : resolveEndpoints(given.endpoints),
     mode,
+    zone,
+    discover,
     requestTimeoutMs: number('requestTimeoutMs', REQUEST_TIMEOUT_MS, REQUEST_TIMEOUT_MS_MAX),
     connectTimeoutMs: number('connectTimeoutMs', CONNECT_TIMEOUT_MS, 60_000),
     codec: checkCodec(given.codec, 'msgpack'),

@@ -62,6 +62,9 @@ export class TopologyView {
   readonly #records = new Map<number, PartitionRecord>();
   readonly #hints = new Map<number, Hint>();
 
+  /** Client addresses of the routers, as they were told last. */
+  routers: readonly string[] = [];
+
   /** Client addresses of all nodes, those alive first. */
   addresses(): string[] {
     const nodes = [...this.#nodes.values()].filter((node) => node.clientAddress !== '');
@@ -73,6 +76,8 @@ export class TopologyView {
   apply(topology: Topology): number[] {
     if (topology.full) this.#nodes.clear();
     for (const node of topology.nodes) noteNode(this.#nodes, node);
+    if (topology.routers?.length)
+      this.routers = topology.routers.map(({ clientAddress }) => clientAddress).filter(Boolean);
     const changed: number[] = [];
     for (const record of topology.records) {
       const known = this.#records.get(record.partition);

@@ -6,12 +6,14 @@ import {
   nodeRecord,
   partitionRecord,
   refusal,
+  routerRecord,
   ScriptedNetwork,
   ScriptedServer,
   StoreModel,
   topologyOf,
 } from '../../../test/support/doubles/client-network.ts';
 import { clientFor, endOf, until } from '../../../test/support/fixtures/client-fixtures.ts';
+import { RingkeepError } from '../../common/errors.ts';
 import { partitionOf } from '../../common/hash.ts';
 import type { ConnectOptions } from '../api/connect-options.ts';
 
@@ -71,6 +73,47 @@ function started(): Fixture {
   fixture.tell();
   return fixture;
 }
+
+describe('a direct client that is told of routers', () => {
+  /** Nodes answer requests, and no watch. */
+  async function told(options: Partial<ConnectOptions> = {}) {
+    const fixture = started();
+    const others = ['r2', 'r3'].map((id) => new ScriptedServer(`${id}.test:1`, 'router', id));
+    fixture.network.add(...others);
+    const topology = { ...fixture.router.topology!, routers: [routerRecord('r2'), routerRecord('r3')] };
+    for (const router of [fixture.router, ...others]) router.push(topology);
+    const db = fixture.client(['r:1'], options);
+    await db.put('k', 1);
+    for (const node of fixture.nodes.values()) node.state = 'down';
+    return { fixture, db, r2: others[0]!, r3: others[1]! };
+  }
+
+  it('watches the topology there, and passes over an address that leads to another cluster', async () => {
+    const { fixture, db, r2, r3 } = await told();
+    r2.refuse = new RingkeepError('WRONG_CLUSTER', 'scripted');
+    const codes: string[] = [];
+    db.on('error', ({ code }) => codes.push(code));
+    fixture.router.stop();
+    await until('it watches at r3', () => r3.watchers.size === 1);
+    expect(codes).not.toContain('WRONG_CLUSTER');
+    fixture.router.state = 'up';
+    r3.stop();
+    await until('it is back', () => fixture.router.watchers.size === 1);
+    r3.state = 'up';
+    fixture.router.stop();
+    await until('it watches at r3 again', () => r3.watchers.size === 1);
+    expect(r2.dials).toBe(1);
+  });
+
+  it('does not without discovery', async () => {
+    const { fixture, db, r2, r3 } = await told({ discover: false });
+    let failures = 0;
+    db.on('error', () => failures++);
+    fixture.router.stop();
+    await until('it has tried all that it knows', () => failures === 1 + NODES.length);
+    expect(r2.dials + r3.dials).toBe(0);
+  });
+});
 
 describe('direct mode', () => {
   it('sends to the leader in one hop and opens no other session', async () => {

@@ -1,7 +1,7 @@
 /**
  * Direct mode: a watched topology and one stream per node, so that an operation takes one hop to its leader.
- * The watch may hang on any router or node; nodes learnt from it are watched too, so the client goes on when
- * all routers are gone (G10).
+ * The watch may hang on any router or node; nodes and routers learnt from it are watched too, so the client goes on when
+ * all routers are gone (G10), or all the nodes that it knew.
  */
 
 import { RingkeepError } from '../../common/errors.ts';
@@ -13,7 +13,7 @@ import type { HotKeys } from './hot-keys.ts';
 import type { Lane } from './lane.ts';
 import type { Operation } from './operation.ts';
 import { Rotation } from './rotation.ts';
-import { isFatal, type Routes, type RoutesHost } from './routes.ts';
+import { isFatal, type Routes, type RoutesHost, type RoutesOptions } from './routes.ts';
 
 /** One node's stream, or the pause until the next try. */
 interface NodeLane {
@@ -32,6 +32,9 @@ export class DirectRoutes implements Routes {
   readonly #hotKeys: HotKeys;
   readonly #host: RoutesHost;
   readonly #endpoints: readonly string[];
+  readonly #discovers: boolean;
+  /** Routers that were told of and have not answered: from here, their addresses may lead nowhere. */
+  readonly #unreached = new Set<string>();
   readonly #view = new TopologyView();
   readonly #nodes = new Map<string, NodeLane>();
   readonly #rotation: Rotation;
@@ -45,7 +48,8 @@ export class DirectRoutes implements Routes {
   #trouble: RingkeepError | null = null;
   #closed = false;
 
-  constructor(host: RoutesHost, endpoints: readonly string[], hotKeys: HotKeys) {
+  constructor(host: RoutesHost, { endpoints, discover = true }: RoutesOptions, hotKeys: HotKeys) {
+    this.#discovers = discover;
     this.#hotKeys = hotKeys;
     this.#host = host;
     this.#endpoints = endpoints;
@@ -150,6 +154,7 @@ export class DirectRoutes implements Routes {
     if (address === null || this.#closed) return;
     this.#watchAddress = address;
     this.#watchedAt = now;
+    if (this.#isOnlyTold(address)) this.#unreached.add(address);
     this.#watch = this.#host.dialer.watchTopology(address, {
       onTopology: (topology) => this.#taken(topology),
       onEnd: (error) => this.#watchEnded(error),
@@ -163,9 +168,10 @@ export class DirectRoutes implements Routes {
       return;
     }
     this.#rotation.succeeded();
+    this.#unreached.delete(this.#watchAddress);
     this.#trouble = null;
     const changed = this.#view.apply(topology);
-    this.#rotation.replace([...new Set([...this.#endpoints, ...this.#view.addresses()])]);
+    this.#rotation.replace([...new Set([...this.#endpoints, ...this.#view.addresses(), ...this.#routers()])]);
     this.#host.reporter.topologyTaken(topology.revision);
     if (!this.#known || topology.nodes.length > 0) {
       this.#known = true;
@@ -176,6 +182,13 @@ export class DirectRoutes implements Routes {
     this.#host.moved(this.#leadersOf(changed));
   }
 
+  /** The routers that are worth a try. One that was not reached is so again once it is listed anew. */
+  #routers(): string[] {
+    const { routers } = this.#view;
+    for (const address of this.#unreached) if (!routers.includes(address)) this.#unreached.delete(address);
+    return this.#discovers ? routers.filter((address) => !this.#unreached.has(address)) : [];
+  }
+
   /** Addresses of the leaders that are known. */
   #leadersOf(partitions: readonly number[]): Map<number, string> {
     const leaders = new Map<number, string>();
@@ -184,6 +197,11 @@ export class DirectRoutes implements Routes {
       if (target !== null) leaders.set(partition, target.address);
     }
     return leaders;
+  }
+
+  /** Whether it is a router's address that was not given: what is met there speaks against nothing. */
+  #isOnlyTold(address: string): boolean {
+    return this.#view.routers.includes(address) && !this.#endpoints.includes(address);
   }
 
   #watchEnded(error: RingkeepError): void {
@@ -197,8 +215,9 @@ export class DirectRoutes implements Routes {
     }
     const cause = this.#watchRefusal ?? error;
     this.#watchRefusal = null;
-    this.#trouble = cause;
     this.#rotation.failed(this.#host.now(), this.#host.random());
+    if (this.#isOnlyTold(this.#watchAddress)) return this.#openWatch(this.#host.now());
+    this.#trouble = cause;
     this.#host.reporter.trouble(this.#watchAddress, cause);
     if (isFatal(cause)) this.#host.fatal(cause);
     else this.#openWatch(this.#host.now());

@@ -11,6 +11,7 @@
 import { NO_BYTES } from '../../common/bytes.ts';
 import { assert, RingkeepError } from '../../common/errors.ts';
 import { RUN_PROTOCOL } from '../../common/limits.ts';
+import type { RouterRecord } from '../../common/topology.ts';
 import {
   type GetOperation,
   LINEARIZABLE_GET,
@@ -27,7 +28,9 @@ import { completeRun } from './runs.ts';
 /** Who opened the lane. `ended` is called once, last, also after `close`. */
 export interface LaneOwner {
   opened(lane: Lane, welcome: Welcome): void;
-  /** The other side takes no new requests; open ones go on. */
+  /** A router tells which routers there are. */
+  told?(routers: readonly RouterRecord[]): void;
+  /** It takes no new requests; open ones go on. */
   draining(lane: Lane): void;
   ended(lane: Lane, error: RingkeepError): void;
 }
@@ -80,7 +83,8 @@ export class Lane {
     this.#stream = open({
       onWelcome: (welcome) => this.#welcomed(welcome),
       onReplies: (replies) => this.#replied(replies),
-      onGoaway: () => this.#goaway(),
+      onRouters: (routers) => owner.told?.(routers),
+      onGoaway: () => this.drain(),
       onEnd: (error) => this.#ended(error),
     });
   }
@@ -174,6 +178,15 @@ export class Lane {
     }
   }
 
+  /** Takes nothing more, gives back what waits, and ends the stream once all that was sent is answered. */
+  drain(): void {
+    if (this.#state !== 'open') return;
+    this.#state = 'draining';
+    this.#owner.draining(this);
+    this.#returnQueue();
+    this.#closeIfDrained();
+  }
+
   /** Ends the stream. What was sent and not answered is lost. */
   close(): void {
     this.#stream.close();
@@ -226,14 +239,6 @@ export class Lane {
       this.#sink.answered(operation, reply);
     }
     this.pump();
-    this.#closeIfDrained();
-  }
-
-  #goaway(): void {
-    if (this.#state !== 'open') return;
-    this.#state = 'draining';
-    this.#owner.draining(this);
-    this.#returnQueue();
     this.#closeIfDrained();
   }
 

@@ -1,33 +1,55 @@
 /**
- * Routed mode: one stream with one router, any of the endpoints; the next one when it ends or says goaway.
- * Which partition lives where is the routers' affair.
+ * Routed mode: one stream with one router; another one when it ends or says goaway, or when a router is told of that this client likes better
+ * (router-book.ts). Which partition lives where is the routers' affair.
+ * INVARIANT: a router that serves is left only for one that has welcomed the client and lists itself; a try that fails is told to nobody.
+ * INVARIANT: what is met at an address that was only told ends no operation: from here it may lead anywhere.
  */
 
 import { RingkeepError } from '../../common/errors.ts';
+import type { RouterRecord } from '../../common/topology.ts';
 import type { Welcome } from '../../wire/protocol/index.ts';
 import type { Lane } from './lane.ts';
-import { Rotation } from './rotation.ts';
-import { isFatal, type Routes, type RoutesHost } from './routes.ts';
+import { type Dial, RouterBook, type Stay } from './router-book.ts';
+import { isFatal, type Routes, type RoutesHost, type RoutesOptions } from './routes.ts';
 
-/** Streams with routers, one at a time. */
+/** A client looks for a better router only so long after its first welcome, ms: a short-lived one opens one stream. */
+export const SETTLE_MS = 1_000;
+/** A better router that has welcomed the client lists itself within this, ms, or is given up. */
+const LISTED_MS = 5_000;
+
+/** One stream with a router. */
+interface Link extends Dial, Stay {
+  readonly lane: Lane;
+  /** Empty before the welcome. */
+  router: string;
+  /** Why it was closed after its welcome. */
+  refusal: RingkeepError | null;
+}
+
+/** Streams with routers, one at a time for new operations. */
 export class RoutedRoutes implements Routes {
   defaultLane: Lane | null = null;
   readonly #host: RoutesHost;
-  readonly #rotation: Rotation;
-  /** The lane that new operations use, or that is being opened. */
-  #current: Lane | null = null;
-  readonly #drainingLanes = new Set<Lane>();
-  #refusal: RingkeepError | null = null;
+  readonly #book: RouterBook;
+  readonly #discovers: boolean;
+  /** What new operations use. */
+  #current: Link | null = null;
+  /** Those that may become it. */
+  #dials: Link[] = [];
+  /** Those that were it, and have not ended. */
+  readonly #left = new Set<Link>();
+  #settledAt = Number.POSITIVE_INFINITY;
   #trouble: RingkeepError | null = null;
   #closed = false;
 
-  constructor(host: RoutesHost, endpoints: readonly string[]) {
+  constructor(host: RoutesHost, { endpoints, clientId, zone = '', discover = true }: RoutesOptions) {
     this.#host = host;
-    this.#rotation = new Rotation(endpoints, Math.floor(host.random() * endpoints.length));
+    this.#discovers = discover;
+    this.#book = new RouterBook(endpoints, Math.floor(host.random() * endpoints.length), clientId, zone);
   }
 
   route(_operation: unknown, now: number): Lane | null {
-    return this.ready(now) ? this.#current : null;
+    return this.ready(now) ? this.defaultLane : null;
   }
 
   reroute(): boolean {
@@ -35,8 +57,8 @@ export class RoutedRoutes implements Routes {
   }
 
   ready(now: number): boolean {
-    if (this.#current === null) this.#connect(now);
-    return this.#current?.state === 'open';
+    if (this.#current === null) this.#dial(now);
+    return this.#current !== null;
   }
 
   trouble(): RingkeepError | null {
@@ -52,70 +74,116 @@ export class RoutedRoutes implements Routes {
   doubt(): void {}
 
   pump(): void {
-    this.#current?.pump();
+    this.defaultLane?.pump();
+    const now = this.#host.now();
+    for (const { lane, since } of this.#dials) if (lane.opened && now - since > LISTED_MS) lane.close();
+    this.#dial(now);
   }
 
   close(): void {
     this.#closed = true;
   }
 
-  #opened(lane: Lane, welcome: Welcome): void {
-    this.#refusal = this.#refuse(lane, welcome);
-    if (this.#refusal !== null) {
-      lane.close();
-      return;
-    }
-    this.defaultLane = lane;
-    this.#rotation.succeeded();
-    this.#trouble = null;
-    this.#host.reporter.connected(lane.address, welcome.role, welcome.nodeId);
-    this.#host.wake();
+  /** Opens the stream that is due, if one is. */
+  #dial(now: number): void {
+    const address = this.#closed ? null : this.#due(now);
+    if (address === null) return;
+    const lane = this.#host.dialer.openLane(address, '', {
+      opened: (_, welcome) => this.#opened(link, welcome),
+      told: (routers) => this.#told(link, routers),
+      draining: () => this.#draining(link),
+      ended: (_, error) => this.#ended(link, error),
+    });
+    const link: Link = { lane, address, since: now, router: '', refusal: null };
+    this.#dials.push(link);
   }
 
-  #refuse(lane: Lane, welcome: Welcome): RingkeepError | null {
+  #due(now: number): string | null {
+    const current = this.#current;
+    if (current === null) return this.#book.next(now, this.#dials);
+    const mayMove = now >= this.#settledAt || this.#book.isUnlisted(current.router);
+    return mayMove ? this.#book.better(now, this.#dials, current) : null;
+  }
+
+  #opened(link: Link, welcome: Welcome): void {
+    link.refusal = this.#refuse(link, welcome);
+    if (link.refusal !== null) return link.lane.close();
+    link.router = welcome.nodeId;
+    this.#book.welcomed(link.address);
+    if (this.#current === null) this.#use(link);
+  }
+
+  #refuse({ address }: Link, welcome: Welcome): RingkeepError | null {
     if (welcome.role !== 'router') {
-      const text = `${lane.address} is a node, not a router; use mode "direct" to talk to nodes`;
+      const text = `${address} is a node, not a router; use mode "direct" to talk to nodes`;
       return new RingkeepError('UNAVAILABLE', text);
     }
     return this.#host.cluster.meet(welcome.clusterId, welcome.partitions, welcome.valueBytesMax);
   }
 
-  #draining(lane: Lane): void {
-    this.#drainingLanes.add(lane);
-    if (this.#current !== lane) return;
-    this.#current = null;
-    this.defaultLane = null;
-    this.#rotation.advance();
-    if (!this.#closed) this.#connect(this.#host.now());
-  }
-
-  #ended(lane: Lane, error: RingkeepError): void {
-    if (this.#drainingLanes.delete(lane)) {
-      this.#host.reporter.disconnected(lane.address, error);
-      return;
+  #told(link: Link, routers: readonly RouterRecord[]): void {
+    const current = this.#current;
+    if (!this.#discovers || current === null) return;
+    if (link !== current) {
+      if (!this.#dials.includes(link)) return;
+      // Behind a load balancer it may be another one than was dialed.
+      const isBetter = this.#book.rankOf(link.router) < this.#book.rankOf(current.router);
+      if (!isBetter || !routers.some(({ id }) => id === link.router)) return link.lane.close();
+      this.#move(current, link);
     }
-    this.#current = null;
-    this.defaultLane = null;
-    if (this.#closed) return;
-    const cause = this.#refusal ?? error;
-    const served = lane.opened && this.#refusal === null;
-    this.#refusal = null;
-    this.#trouble = cause;
-    if (served) this.#host.reporter.disconnected(lane.address, error);
-    else this.#host.reporter.trouble(lane.address, cause);
-    // One that ends after its welcome has failed too: else a router that dies of every stream is hammered.
-    this.#rotation.failed(this.#host.now(), this.#host.random());
-    if (isFatal(cause)) this.#host.fatal(cause);
-    else this.#connect(this.#host.now());
+    this.#book.learn(routers, link.address);
+    if (this.#book.isUnlisted(link.router)) this.#dial(this.#host.now());
   }
 
-  #connect(now: number): void {
-    const address = this.#rotation.candidate(now);
-    if (address === null || this.#closed) return;
-    this.#current = this.#host.dialer.openLane(address, '', {
-      opened: (lane, welcome) => this.#opened(lane, welcome),
-      draining: (lane) => this.#draining(lane),
-      ended: (lane, error) => this.#ended(lane, error),
-    });
+  #move(from: Link, to: Link): void {
+    this.#left.add(from);
+    this.#use(to);
+    // One that does not list itself is cut off from the nodes: what it holds is better asked again at once.
+    if (this.#book.isUnlisted(from.router)) from.lane.close();
+    else from.lane.drain();
+  }
+
+  #use(link: Link): void {
+    this.#dials = this.#dials.filter((other) => other !== link);
+    this.#setCurrent(link);
+    this.#trouble = null;
+    this.#settledAt = Math.min(this.#settledAt, this.#host.now() + SETTLE_MS);
+    this.#host.reporter.connected(link.address, 'router', link.router);
+    this.#host.wake();
+  }
+
+  /** What was being dialed was meant for the state before. */
+  #setCurrent(link: Link | null): void {
+    this.#current = link;
+    this.defaultLane = link?.lane ?? null;
+    for (const { lane } of this.#dials.splice(0)) lane.close();
+  }
+
+  #draining(link: Link): void {
+    if (link !== this.#current) return;
+    this.#left.add(link);
+    this.#setCurrent(null);
+    this.#book.failed(link, this.#host.now(), this.#host.random());
+    this.#dial(this.#host.now());
+  }
+
+  #ended(link: Link, error: RingkeepError): void {
+    const { address } = link;
+    if (this.#left.delete(link)) return this.#host.reporter.disconnected(address, error);
+    const hasServed = link === this.#current;
+    if (hasServed) this.#setCurrent(null);
+    else if (this.#dials.includes(link)) this.#dials = this.#dials.filter((other) => other !== link);
+    else return;
+    if (this.#closed) return;
+    this.#book.failed(link, this.#host.now(), this.#host.random());
+    if (this.#current !== null) return;
+    const cause = link.refusal ?? error;
+    if (hasServed || this.#book.isTrusted(address)) {
+      this.#trouble = cause;
+      if (hasServed) this.#host.reporter.disconnected(address, error);
+      else this.#host.reporter.trouble(address, cause);
+    }
+    if (isFatal(cause) && this.#book.isGiven(address)) this.#host.fatal(cause);
+    else this.#dial(this.#host.now());
   }
 }

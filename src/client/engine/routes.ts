@@ -37,6 +37,16 @@ export interface Routes {
   close(): void;
 }
 
+/** Where a client begins, and how it chooses among routers and replicas. */
+export interface RoutesOptions {
+  readonly endpoints: readonly string[];
+  readonly clientId: Uint8Array;
+  /** Absent or empty: none. */
+  readonly zone?: string;
+  /** Whether it uses the routers that it is told of; default: it does. */
+  readonly discover?: boolean;
+}
+
 /** What routes work with, and the three things that they tell the runner. */
 export interface RoutesHost {
   readonly dialer: Dialer;

@@ -28,7 +28,7 @@ import { attemptTimeMs, Operation } from './operation.ts';
 import { ReadyWaiters } from './ready-waiters.ts';
 import { RetryBudget, type RetryOptions, retryClass } from './retry-policy.ts';
 import { RoutedRoutes } from './routed.ts';
-import type { Routes, RoutesHost } from './routes.ts';
+import type { Routes, RoutesHost, RoutesOptions } from './routes.ts';
 import { fateOf, Gatherer, replyFor } from './runs.ts';
 import { TRACE_CHANNELS, traced } from './tracing.ts';
 
@@ -51,9 +51,8 @@ export interface Recorder {
 }
 
 /** What a runner is given. */
-export interface RunnerOptions extends DialOptions {
+export interface RunnerOptions extends DialOptions, RoutesOptions {
   readonly mode: 'routed' | 'direct';
-  readonly endpoints: readonly string[];
   readonly reporter: ClientReporter;
   readonly recorder: Recorder | null;
   readonly retry: RetryOptions;
@@ -106,7 +105,7 @@ export class OperationRunner {
   #destroyed = false;
 
   constructor(options: RunnerOptions) {
-    const { mode, endpoints, reporter, clock = systemClock } = options;
+    const { mode, reporter, clock = systemClock } = options;
     this.#options = options;
     this.#clock = clock;
     this.#windows = new SequenceWindows(options.ackAllClientId);
@@ -141,8 +140,8 @@ export class OperationRunner {
     };
     this.#routes =
       mode === 'routed'
-        ? new RoutedRoutes(host, endpoints)
-        : new DirectRoutes(host, endpoints, this.#hotKeys);
+        ? new RoutedRoutes(host, options)
+        : new DirectRoutes(host, options, this.#hotKeys);
   }
 
   /** Operations that have not ended; a run stands for its calls. */

@@ -45,6 +45,8 @@ export interface DispatchEvents {
   replace(forward: Forward, again: Forward): void;
   /** Sends the answers so far. */
   flush(): void;
+  /** So many of the cluster's nodes take requests from here; told whenever that may have changed. */
+  reaches(connected: number, nodes: number): void;
 }
 
 /** The lanes to all nodes, and the requests that wait for one. */
@@ -216,6 +218,7 @@ export class Dispatcher {
     this.#leaders.clear();
     const now = this.#options.clock.now();
     for (const node of topology.nodes) this.#syncLane(node.id, now);
+    if (topology.nodes.length > 0) this.#tellReach();
     const changed = new Set(topology.records.map((record) => record.partition));
     for (const lane of this.#lanes.values()) {
       const moves = (forward: Forward): boolean => {
@@ -228,6 +231,12 @@ export class Dispatcher {
     const isLed = (at: number): boolean => this.#lanes.has(this.#routing.leader(at)?.node ?? '');
     for (const forward of this.#held.release(isLed)) this.dispatch(forward);
     this.flush(now);
+  }
+
+  #tellReach(): void {
+    if (this.#stopped) return;
+    const lanes = [...this.#lanes.values()].filter(({ node }) => this.#routing.node(node) !== undefined);
+    this.#requests.reaches(lanes.filter(({ ready }) => ready).length, lanes.length);
   }
 
   #syncLane(id: string, now: number): void {
@@ -244,6 +253,7 @@ export class Dispatcher {
       repliesEnded: this.#requests.flush,
       lost: (forward) => this.#lost(forward, lane),
       unsent: this.#requests.finish,
+      changed: () => this.#tellReach(),
     };
     const lane = new Lane({ node: id, address, connector, hello, events, log, clock });
     this.#lanes.set(id, lane);

@@ -31,6 +31,8 @@ export interface LaneEvents {
   lost(forward: Forward): void;
   /** It cannot be sent: its time is over, the transport refuses it, or the node would not know what it is. */
   unsent(forward: Forward, reply: Reply): void;
+  /** Its connection was welcomed, or has ended. */
+  changed(): void;
 }
 
 interface LaneOptions {
@@ -239,6 +241,7 @@ export class Lane {
     this.#goneAway = false;
     this.#trouble = '';
     this.#options.log.info('node_connected', { node: this.node, address: this.address });
+    this.#options.events.changed();
     this.pump(this.#options.clock.now());
   }
 
@@ -266,6 +269,7 @@ export class Lane {
       this.#options.log.warn('node_disconnected', { node: this.node, address: this.address, error });
     }
     this.#lose(error.code);
+    this.#options.events.changed();
   }
 
   #lose(trouble: string): void {

@@ -26,6 +26,8 @@ export const PROXY_LIMITS: ProxyLimits = {
 
 /** What a proxy is made with. */
 export interface ProxyOptions {
+  /** Of this router, as the topology lists it. */
+  readonly id?: string;
   readonly connector: Pick<Connector, 'openStream'>;
   /** HOST:PORT under which this process reaches a node. */
   readonly addressOf: (node: NodeRecord) => string;

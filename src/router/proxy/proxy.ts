@@ -29,6 +29,7 @@ import {
 } from './forward.ts';
 import { PROXY_LIMITS, type ProxyOptions, type ProxySettings, type ProxyStats } from './options.ts';
 import { type Bound, type CallKind, RequestCounters } from './request-counters.ts';
+import { RouterNews } from './router-news.ts';
 import { Flight, SingleFlight, sharedKey, sharedRequest } from './single-flight.ts';
 
 /** Period of the sweep that expires and repeats, ms. No request has a timer of its own. */
@@ -81,6 +82,7 @@ export class RequestProxy implements KeyValueHandler {
   readonly counters = new RequestCounters();
   readonly #options: ProxySettings;
   readonly #dispatcher: Dispatcher;
+  readonly #news: RouterNews;
   readonly #streams = new Set<ClientStream>();
   #answering: ClientStream[] = [];
   readonly #singleFlight = new SingleFlight();
@@ -95,6 +97,7 @@ export class RequestProxy implements KeyValueHandler {
   constructor(options: ProxyOptions) {
     const { clock = systemClock } = options;
     this.#options = { ...options, clock, limits: { ...PROXY_LIMITS, ...options.limits } };
+    this.#news = new RouterNews(options.id ?? '');
     this.#dispatcher = new Dispatcher(this.#options, this.counters, {
       list: () => [[...this.#flights], ...[...this.#streams].map(({ open }) => open.values())],
       finish: (forward, reply) => this.#finish(forward, reply),
@@ -102,6 +105,7 @@ export class RequestProxy implements KeyValueHandler {
       endFlight: (forward) => this.#endFlight(forward),
       replace: (forward, again) => this.#replace(forward, again),
       flush: () => this.#flush(),
+      reaches: (connected, nodes) => this.#news.reaches(connected, nodes),
     });
   }
 
@@ -127,6 +131,7 @@ export class RequestProxy implements KeyValueHandler {
 
   applyTopology(topology: Topology): void {
     this.#dispatcher.applyTopology(topology);
+    this.#news.applyTopology(topology);
   }
 
   /** The router is about to stop: nobody waits for news here any more. */
@@ -162,6 +167,7 @@ export class RequestProxy implements KeyValueHandler {
     const { clock } = this.#options;
     const stream: ClientStream = new ClientStream(connection, () => this.#answering.push(stream));
     this.#streams.add(stream);
+    if (connection.tellRouters !== undefined) this.#news.add(connection);
     return {
       onRequests: (requests) => {
         const now = clock.now();
@@ -186,6 +192,7 @@ export class RequestProxy implements KeyValueHandler {
       },
       onEnd: () => {
         this.#streams.delete(stream);
+        this.#news.remove(connection);
         for (const forward of stream.open.values()) {
           forward.owner = null;
           this.#dispatcher.cancel(forward, 'the caller has gone');

@@ -242,8 +242,9 @@ export const grpcConnector: Connector = {
       sizeOf: sizeOfRequestItem,
       bytesMax: options?.sendBytesMax ?? STREAM_SEND_BYTES_MAX,
     };
-    connection.exchange('session', upload, ({ replies, goaway }) => {
+    connection.exchange('session', upload, ({ replies, goaway, routers }) => {
       if (replies.length > 0) handlers.onReplies(replies);
+      if (routers?.length && connection.ready) handlers.onRouters?.(routers);
       if (goaway && !connection.ended) handlers.onGoaway();
     });
     return Object.assign(connection, {

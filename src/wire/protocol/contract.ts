@@ -7,7 +7,7 @@
  * Array arguments belong to the callee; decoded bytes are views of the received message (copy what is kept).
  */
 import type { RingkeepError } from '../../common/errors.ts';
-import type { Topology } from '../../common/topology.ts';
+import type { RouterRecord, Topology } from '../../common/topology.ts';
 import type { AdminCaller, AdminHandlerFor } from './admin-calls.ts';
 import type {
   ControllerMessage,
@@ -46,6 +46,8 @@ export interface RequestStreamHandlers extends EndHandler {
   onWelcome(welcome: Welcome): void;
   /** Replies of one message, in the order sent. */
   onReplies(replies: Reply[]): void;
+  /** A router tells which routers there are; never none. */
+  onRouters?(routers: readonly RouterRecord[]): void;
   /** The other side is about to stop: no new requests please, open ones will be answered. Then `close()`. */
   onGoaway(): void;
 }
@@ -188,6 +190,8 @@ export interface ReplyStream extends StreamEnd {
    * OVERLOADED beyond a bound.
    */
   reply(replies: Reply[]): void;
+  /** Tells the client which routers there are, in the place of a list that has not left yet. Absent: the caller has no use for them. */
+  tellRouters?(routers: readonly RouterRecord[]): void;
   /** Asks the client to send no new requests. */
   goaway(): void;
 }

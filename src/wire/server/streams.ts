@@ -11,7 +11,7 @@ import type { EventEmitter } from 'node:events';
 import { type Metadata, ServerInterceptingCall, type ServerInterceptor } from '@grpc/grpc-js';
 import { assert, RingkeepError } from '../../common/errors.ts';
 import { PROTOCOL_MAX } from '../../common/limits.ts';
-import type { Topology } from '../../common/topology.ts';
+import type { RouterRecord, Topology } from '../../common/topology.ts';
 import { Outbox, type OutboxOptions } from '../dial/index.ts';
 import {
   type AttachSink,
@@ -37,6 +37,7 @@ import {
   sizeOfControllerPart,
   sizeOfPeerMessage,
   sizeOfReply,
+  sizeOfRouters,
   sizeOfTopology,
   spokenAt,
   type TopologyHandler,
@@ -191,13 +192,20 @@ class ServerStream<Item, Message, Sink extends EndSink = EndSink> implements Str
 /** One client's message must not keep the process from its heartbeats: the rest of it has to wait for the next turn. */
 const TURN_REQUESTS_MAX = 512;
 
-type ReplyItem = Reply | { readonly goaway: true };
+/** What is said beside replies: goaway, or else the routers, which are taken out as they leave. */
+interface Notice {
+  readonly goaway: boolean;
+  routers: readonly RouterRecord[];
+}
+
+type ReplyItem = Reply | Notice;
 
 function composeReplies(items: ReplyItem[]): ServerMessage {
   const message: ServerMessage = { welcome: null, replies: [], goaway: false, failure: null };
   for (const item of items) {
-    if ('goaway' in item) message.goaway = true;
-    else message.replies.push(item);
+    if (!('goaway' in item)) message.replies.push(item);
+    else if (item.goaway) message.goaway = true;
+    else [message.routers, item.routers] = [item.routers, []];
   }
   return message;
 }
@@ -212,6 +220,8 @@ export class ServedRequests implements ReplyStream {
   #resuming = false;
   #halfClosed = false;
   #goneAway = false;
+  /** In the outbox while it has routers, so that a client which does not read costs one list. */
+  readonly #news: Notice = { goaway: false, routers: [] };
 
   /** `onEnd` is told when the stream is over. */
   constructor(
@@ -224,7 +234,7 @@ export class ServedRequests implements ReplyStream {
     this.#gate = gate;
     this.#requests = new StreamAdmission(host.limits, host.load, call.getPeer(), () => this.bufferedBytes);
     this.#stream = new ServerStream<ReplyItem, ServerMessage, RequestSink>(call, host, {
-      sizeOf: (item) => ('goaway' in item ? 4 : sizeOfReply(item)),
+      sizeOf: (item) => ('goaway' in item ? 4 + sizeOfRouters(item.routers) : sizeOfReply(item)),
       compose: composeReplies,
       bytesMax: Number.POSITIVE_INFINITY,
       onTaken: () => {
@@ -299,10 +309,16 @@ export class ServedRequests implements ReplyStream {
     if (this.#halfClosed && this.#requests.size === 0) this.#stream.close();
   }
 
+  tellRouters(routers: readonly RouterRecord[]): void {
+    const isQueued = this.#news.routers.length > 0;
+    this.#news.routers = routers;
+    if (!isQueued) this.#stream.outbox.pushUnbounded(this.#news);
+  }
+
   goaway(): void {
     if (this.#goneAway) return;
     this.#goneAway = true;
-    this.#stream.outbox.pushUnbounded({ goaway: true });
+    this.#stream.outbox.pushUnbounded({ goaway: true, routers: [] });
   }
 
   fail(error: RingkeepError): void {

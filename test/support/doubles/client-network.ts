@@ -8,7 +8,7 @@
 import { assert, RingkeepError } from '../../../src/common/errors.ts';
 import { partitionOf } from '../../../src/common/hash.ts';
 import { PROTOCOL_MAX, RUN_OPERATIONS_MAX } from '../../../src/common/limits.ts';
-import type { AckLevel, NodeRecord, PartitionRecord, Topology } from '../../../src/common/topology.ts';
+import type { AckLevel, NodeRecord, PartitionRecord, RouterRecord, Topology } from '../../../src/common/topology.ts';
 import type { Connector, RequestStreamHandlers, WatchHandlers } from '../../../src/wire/protocol/contract.ts';
 import { NO_DETAILS } from '../../../src/wire/protocol/failure.ts';
 import { answerHello } from '../../../src/wire/protocol/handshake.ts';
@@ -40,6 +40,7 @@ export interface ScriptedSession {
   readonly hello: Hello;
   readonly clientId: string;
   reply(...replies: Reply[]): void;
+  tellRouters(routers: readonly RouterRecord[]): void;
   goaway(): void;
   /** Breaks the connection. */
   cut(): void;
@@ -64,6 +65,10 @@ export class ScriptedServer {
   refuse: RingkeepError | null = null;
   script: Script = () => {};
   topology: Topology | null = null;
+  /** What new sessions are told. */
+  routers: readonly RouterRecord[] = [];
+  /** Sessions and watches that were tried here. */
+  dials = 0;
   readonly requests: Request[] = [];
   readonly cancels: number[] = [];
   readonly sessions = new Set<ScriptedSession>();
@@ -80,6 +85,12 @@ export class ScriptedServer {
     this.state = 'down';
     for (const session of [...this.sessions]) session.cut();
     for (const watcher of [...this.watchers]) watcher.cut();
+  }
+
+  /** Tells all sessions the routers, present and future. */
+  tellRouters(routers: readonly RouterRecord[]): void {
+    this.routers = routers;
+    for (const session of this.sessions) session.tellRouters(routers);
   }
 
   /** Pushes a topology to all watchers, present and future. */
@@ -145,12 +156,14 @@ function openStream(server: ScriptedServer | undefined, hello: Hello, handlers: 
         handlers.onReplies(replies);
       });
     },
+    tellRouters: (routers) => line.later(() => handlers.onRouters?.(routers)),
     goaway: () => line.later(() => handlers.onGoaway()),
     cut: () => {
       server?.sessions.delete(session);
       line.end('UNAVAILABLE');
     },
   };
+  if (server !== undefined) server.dials += 1;
   line.later(() => welcome(server, hello, handlers, session, line));
   return {
     get ready() {
@@ -193,6 +206,7 @@ function welcome(
     line.welcomed = true;
     server.sessions.add(session);
     handlers.onWelcome(answer);
+    if (server.routers.length > 0) session.tellRouters(server.routers);
   } catch (error) {
     assert(error instanceof RingkeepError, `a handshake threw ${String(error)}`);
     line.end(error);
@@ -213,6 +227,7 @@ function watch(server: ScriptedServer | undefined, hello: Hello, handlers: Watch
       line.end('UNAVAILABLE');
     },
   };
+  if (server !== undefined) server.dials += 1;
   line.later(() => {
     if (server === undefined || server.state === 'down') return line.end('UNAVAILABLE');
     if (server.state === 'silent') return;
@@ -477,6 +492,12 @@ export function nodeRecord(id: string): NodeRecord {
     run: `r-${id}`,
     formerRuns: [],
   };
+}
+
+/** A router whose client address is `ID.test:1`. */
+export function routerRecord(id: string, zone = ''): RouterRecord {
+  const addresses = { address: `${id}.test:2`, clientAddress: `${id}.test:1` };
+  return { id, ...addresses, zone, pid: 1, controller: false, store: 'embedded', protocol: PROTOCOL_MAX };
 }
 
 /** A partition led by `leader`, or by nobody. */

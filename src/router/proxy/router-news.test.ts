@@ -1,0 +1,71 @@
+/** What clients hear of routers, over the real wire. */
+import { afterEach, describe, expect, it } from 'vitest';
+import { routerRecord } from '../../../test/support/doubles/client-network.ts';
+import { found, get, ProxyUnderTest, topologyOf } from '../../../test/support/fixtures/router.ts';
+import { until } from '../../../test/support/fixtures/wire.ts';
+
+let router: ProxyUnderTest;
+afterEach(() => router.stop());
+
+async function start(): Promise<void> {
+  router = await ProxyUnderTest.start({ id: 'r1' });
+  for (const id of ['n1', 'n2', 'n3']) await router.node(id, found);
+  router.apply(['n1', 'n1', 'n1', 'n1']);
+  await until(() => router.proxy.stats().nodes.every((node) => node.connected), 'the nodes are connected');
+}
+
+function tell(...ids: string[]): void {
+  router.proxy.applyTopology({ ...topologyOf([], []), full: false, routers: ids.map((id) => routerRecord(id)) });
+}
+
+/** All that was said before has arrived by then. */
+async function roundTrip(client: ReturnType<ProxyUnderTest['client']>): Promise<void> {
+  const id = client.replies.size + 1;
+  client.session.send(get(id, 0));
+  await until(() => client.replies.has(id), 'an answer');
+}
+
+describe('the routers', () => {
+  it('are told after the welcome and when they change, and not while there are none', async () => {
+    await start();
+    const early = router.client();
+    await roundTrip(early);
+    expect(early.routers).toEqual([]);
+    tell('r1', 'r2');
+    const late = router.client();
+    await roundTrip(late);
+    tell('r1', 'r2');
+    tell();
+    await roundTrip(late);
+    tell('r1');
+    for (const client of [early, late]) {
+      await roundTrip(client);
+      expect(client.routers).toEqual([['r1', 'r2'], ['r1']]);
+    }
+  });
+
+  it('cost one list however often they change before it leaves', async () => {
+    await start();
+    const client = router.client();
+    await roundTrip(client);
+    for (let n = 2; n <= 5_000; n += 1) tell('r1', `r${n}`);
+    await roundTrip(client);
+    expect(client.routers).toEqual([['r1', 'r5000']]);
+  });
+
+  it('lack the one that tells them while it reaches fewer than half of the nodes', async () => {
+    await start();
+    tell('r1', 'r2');
+    const client = router.client();
+    await router.stopNode('n3');
+    await roundTrip(client);
+    expect(client.routers).toEqual([['r1', 'r2']]);
+    await router.stopNode('n2');
+    await until(() => client.routers.length === 2, 'it leaves itself out');
+    await router.node('n2', found);
+    router.apply(['n1', 'n1', 'n1', 'n1'], 2);
+    tell('r1', 'r2');
+    await until(() => client.routers.at(-1)!.includes('r1'), 'it is back');
+    expect(client.routers[1]).toEqual(['r2']);
+  });
+});
