@@ -117,6 +117,7 @@ class Router {
     this.#proxy = new RequestProxy({
       ...{ connector, addressOf, unavailable, log, protocolMax },
       id: settings.id,
+      zone: options.zone,
       waitingFor: () => this.#controllerStatus().waitingFor,
       limits: options.limits ?? {},
     });

@@ -117,6 +117,11 @@ export class TopologyView {
       : { node, address: record.clientAddress };
   }
 
+  /** Returns the client addresses of the nodes in a zone. */
+  addressesIn(zone: string): string[] {
+    return [...this.#nodes.values()].filter((node) => node.zone === zone).map((node) => node.clientAddress);
+  }
+
   /** Returns where the voters of a partition are, those alive. */
   votersOf(partition: number): Target[] {
     const voters = this.#records.get(partition)?.voters ?? [];

@@ -115,6 +115,48 @@ describe('a direct client that is told of routers', () => {
   });
 });
 
+describe('a direct client in a zone', () => {
+  /** Every node votes and answers; n2 is near. */
+  async function inZone() {
+    const fixture = started();
+    const { nodes, records } = fixture.router.topology!;
+    const voters = NODES.map((node) => ({ id: `${node}.r`, node }));
+    fixture.router.push(
+      topologyOf(
+        nodes.map((node) => ({ ...node, zone: node.id })),
+        records.map((record) => ({ ...record, voters })),
+      ),
+    );
+    for (const node of fixture.nodes.values())
+      node.script = (request, session) => session.reply(fixture.model.execute(request, session.clientId));
+    const db = fixture.client(['r:1'], { zone: 'n2' });
+    const read = async (times: number): Promise<void> => {
+      for (let n = 0; n < times; n += 1) await db.get('k', { read: 'stale' });
+    };
+    await read(1);
+    await until('all are connected', () => NODES.every((id) => fixture.node(id).sessions.size === 1));
+    const near = fixture.node('n2');
+    near.requests.length = 0;
+    return { near, read };
+  }
+
+  it('reads there, and elsewhere when that voter is down', async () => {
+    const { near, read } = await inZone();
+    await read(30);
+    expect(near.requests).toHaveLength(30);
+    near.stop();
+    await read(30);
+  });
+
+  it('does not go on asking a voter there that is silent', async () => {
+    const { near, read } = await inZone();
+    near.script = () => {};
+    await read(30);
+    expect(near.requests.length).toBeGreaterThan(0);
+    expect(near.requests.length).toBeLessThan(10);
+  });
+});
+
 describe('direct mode', () => {
   it('sends to the leader in one hop and opens no other session', async () => {
     const fixture = started();

@@ -5,7 +5,7 @@
  */
 
 import { RingkeepError } from '../../common/errors.ts';
-import { goesToLeader, lessLoaded } from '../../common/replica-choice.ts';
+import { goesToLeader, nearest, SLOW_FOR_MS } from '../../common/replica-choice.ts';
 import type { Topology } from '../../common/topology.ts';
 import { type Subscription, saltedWay, type Welcome } from '../../wire/protocol/index.ts';
 import { type Target, TopologyView } from './cluster-view.ts';
@@ -32,6 +32,9 @@ export class DirectRoutes implements Routes {
   readonly #hotKeys: HotKeys;
   readonly #host: RoutesHost;
   readonly #endpoints: readonly string[];
+  readonly #zone: string;
+  /** Addresses of the nodes there. */
+  #near: ReadonlySet<string> = new Set();
   readonly #discovers: boolean;
   /** Routers that were told of and have not answered: from here, their addresses may lead nowhere. */
   readonly #unreached = new Set<string>();
@@ -48,7 +51,8 @@ export class DirectRoutes implements Routes {
   #trouble: RingkeepError | null = null;
   #closed = false;
 
-  constructor(host: RoutesHost, { endpoints, discover = true }: RoutesOptions, hotKeys: HotKeys) {
+  constructor(host: RoutesHost, { endpoints, zone = '', discover = true }: RoutesOptions, hotKeys: HotKeys) {
+    this.#zone = zone;
     this.#discovers = discover;
     this.#hotKeys = hotKeys;
     this.#host = host;
@@ -90,7 +94,8 @@ export class DirectRoutes implements Routes {
       return lane === null || lane.isFull || lane === operation.hedgeOf?.lane ? null : lane;
     };
     const load = ({ unanswered }: Lane): number => unanswered;
-    const way = saltedWay(operation.partition, copies, laneOf, load, this.#host.random);
+    const isNear = (lane: Lane): boolean => this.#isNear(lane, now);
+    const way = saltedWay(operation.partition, copies, laneOf, load, this.#host.random, isNear);
     if (way === undefined) return null;
     operation.saltIn = way.saltIn;
     return way.link;
@@ -103,7 +108,14 @@ export class DirectRoutes implements Routes {
       const lane = this.#openLane(target, now);
       if (lane !== null && lane !== operation.hedgeOf?.lane) lanes.push(lane);
     }
-    return lessLoaded(lanes, (lane) => lane.unanswered, this.#host.random) ?? null;
+    // What has failed once may have failed at the nearest.
+    const isNear = (lane: Lane): boolean => operation.attempt === 0 && this.#isNear(lane, now);
+    return nearest(lanes, isNear, (lane) => lane.unanswered, this.#host.random) ?? null;
+  }
+
+  /** Whether a node is in the zone of this client, and keeps up. */
+  #isNear(lane: Lane, now: number): boolean {
+    return this.#near.has(lane.address) && !lane.isFull && now - lane.slowAt >= SLOW_FOR_MS;
   }
 
   reroute(operation: Operation, error: RingkeepError): boolean {
@@ -171,6 +183,7 @@ export class DirectRoutes implements Routes {
     this.#unreached.delete(this.#watchAddress);
     this.#trouble = null;
     const changed = this.#view.apply(topology);
+    if (this.#zone !== '') this.#near = new Set(this.#view.addressesIn(this.#zone));
     this.#rotation.replace([...new Set([...this.#endpoints, ...this.#view.addresses(), ...this.#routers()])]);
     this.#host.reporter.topologyTaken(topology.revision);
     if (!this.#known || topology.nodes.length > 0) {

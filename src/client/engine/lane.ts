@@ -54,6 +54,8 @@ const STALE_MAX = 1_024;
 /** A stream and its queue. */
 export class Lane {
   readonly address: string;
+  /** When the other side was last slow to answer a read that others may answer, or refused one. */
+  slowAt = Number.NEGATIVE_INFINITY;
   readonly #owner: LaneOwner;
   readonly #sink: LaneSink;
   readonly #stream: RequestStream;

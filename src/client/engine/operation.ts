@@ -58,7 +58,7 @@ export class Operation implements SequencedWrite, Answered {
   /** A new leader or connection ends the wait before `wakeAt`. */
   wakeable = true;
   /** Where it is queued or was sent. */
-  lane: { readonly address: string; abandon(operation: Operation): void } | null = null;
+  lane: { readonly address: string; slowAt: number; abandon(operation: Operation): void } | null = null;
   requestId = 0;
   attemptDeadline = 0;
   sentAt = 0;

@@ -395,6 +395,7 @@ export class OperationRunner {
     const now = this.#clock.now();
     operation.rows = null;
     if (goesHome) return this.#dispatch(operation, now);
+    if (operation.isReplicaRead && operation.lane !== null) operation.lane.slowAt = now;
     if (error.code === 'NO_QUORUM') this.#routes.doubt(now);
     if (error.code === 'ACK_NOT_REACHED') this.#windows.told(operation, 'all');
     if (error.outcome === 'applied' && error.version !== undefined) operation.noteCommitted(error.version);
@@ -541,6 +542,7 @@ export class OperationRunner {
 
   /** Asks a second voter for what the first one has not answered for a while. The first answer of both counts. */
   #hedge(operation: Operation, now: number): void {
+    operation.lane!.slowAt = now;
     const hedge = operation.createHedge();
     const lane = this.#routes.route(hedge, now);
     if (lane === null || !this.#hedging.take()) return;

@@ -5,7 +5,7 @@
  */
 import type { ErrorCode } from '../../common/errors.ts';
 import { PROTOCOL_MAX, VALUE_BYTES_CEILING } from '../../common/limits.ts';
-import { goesToLeader, lessLoaded } from '../../common/replica-choice.ts';
+import { goesToLeader, nearest, SLOW_FOR_MS } from '../../common/replica-choice.ts';
 import type { Topology } from '../../common/topology.ts';
 import { makeHello, nodeOfView, type Reply } from '../../wire/protocol/index.ts';
 import {
@@ -70,7 +70,8 @@ export class Dispatcher {
     this.#counters = counters;
     this.#requests = requests;
     const openLane = (node: string): Lane | null => this.#openLane(node);
-    this.#salted = new SaltedReads({ counters, routing: this.#routing, openLane, clock: options.clock });
+    const { clock } = options;
+    this.#salted = new SaltedReads({ counters, routing: this.#routing, openLane, isNear: this.#isNear, clock });
   }
 
   /** Of the cluster; 0 before it is formed. */
@@ -148,8 +149,23 @@ export class Dispatcher {
     const lanes = (record?.voters ?? []).flatMap(({ node }) => this.#lanes.get(node) ?? []);
     const ready = lanes.filter((lane) => lane.ready && lane.node !== avoids);
     const random = (): number => this.#options.clock.random();
-    const lane = lessLoaded(ready, ({ load }) => load, random);
+    // What has failed once may have failed at the nearest.
+    const isNear = (lane: Lane): boolean => request.attempt <= 1 && this.#isNear(lane);
+    const lane = nearest(ready, isNear, ({ load }) => load, random);
     return lane === undefined ? null : { node: lane.node, epoch: record!.epoch };
+  }
+
+  /** Whether a node is in the zone of this router, and keeps up. */
+  readonly #isNear = (lane: Lane): boolean => {
+    const { zone, clock, limits } = this.#options;
+    if (!zone || this.#routing.node(lane.node)?.zone !== zone) return false;
+    return !lane.isFull && lane.load < limits.nodeRequestsMax && clock.now() - lane.slowAt >= SLOW_FOR_MS;
+  };
+
+  /** Takes note that a client does not wait for a node any longer, and asks a second one. */
+  noteSlow(node: string): void {
+    const lane = this.#lanes.get(node);
+    if (lane !== undefined) lane.slowAt = this.#options.clock.now();
   }
 
   /** The way to a node, while it takes requests and is not full of them. */
@@ -171,6 +187,7 @@ export class Dispatcher {
     if (forward.owner === null) return this.#requests.finish(forward, reply);
     if (forward.request.get && !this.#salted.replied(forward, reply)) return this.#goHome(forward);
     const refusal = reply.failure;
+    if (refusal && isForAnyVoter(forward.request)) this.noteSlow(lane.node);
     const mayMove = refusal?.code === 'NOT_LEADER' && refusal.outcome === 'not_applied';
     if (!mayMove || !this.#forwardAgain(forward, refusal.leader, refusal.epoch, lane))
       this.#requests.finish(forward, reply);

@@ -49,6 +49,8 @@ interface LaneOptions {
 export class Lane {
   readonly node: string;
   readonly address: string;
+  /** When its node was last slow to answer a read that others may answer, or refused one. */
+  slowAt = Number.NEGATIVE_INFINITY;
   readonly #options: LaneOptions;
   readonly #connection: Reconnecting<RequestStream>;
   /** The welcomed stream. */
@@ -81,6 +83,11 @@ export class Lane {
   /** Takes requests at present. */
   get ready(): boolean {
     return this.#stream !== null && !this.#goneAway;
+  }
+
+  /** Whether it has as much as its node takes: what is enqueued now has to wait. */
+  get isFull(): boolean {
+    return this.load >= this.#credit;
   }
 
   /** Longest value that the node takes, as it said last; 0 before it has said so. */

@@ -28,6 +28,8 @@ export const PROXY_LIMITS: ProxyLimits = {
 export interface ProxyOptions {
   /** Of this router, as the topology lists it. */
   readonly id?: string;
+  /** Reads that several nodes may answer go to those of this zone; absent or empty: to any. */
+  readonly zone?: string | undefined;
   readonly connector: Pick<Connector, 'openStream'>;
   /** HOST:PORT under which this process reaches a node. */
   readonly addressOf: (node: NodeRecord) => string;

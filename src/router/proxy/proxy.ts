@@ -282,11 +282,12 @@ export class RequestProxy implements KeyValueHandler {
   /** Returns whether a get waits for others of its key. `hedged`: the request of which it is a second attempt. */
   #joins(forward: Forward, hedged: Forward | undefined): boolean {
     forward.sharedKey = sharedKey(forward.request);
-    if (forward.sharedKey === null) return false;
-    if (hedged?.sharedKey !== forward.sharedKey) return this.#singleFlight.join(forward);
+    if (hedged?.sharedKey !== forward.sharedKey)
+      return forward.sharedKey !== null && this.#singleFlight.join(forward);
     // It goes by itself, elsewhere than the first attempt, and nobody waits for the end of that one any more.
     const slow = hedged.flight?.forward ?? hedged;
     forward.avoids = slow.node;
+    this.#dispatcher.noteSlow(slow.node);
     this.#sendWaiters(slow);
     return false;
   }

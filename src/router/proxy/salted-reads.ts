@@ -16,6 +16,7 @@ export interface SaltedReadsOptions {
   readonly routing: Routing;
   /** The way to a node; null while it takes nothing. */
   readonly openLane: (node: string) => Lane | null;
+  readonly isNear: (lane: Lane) => boolean;
   readonly clock: Clock;
 }
 
@@ -35,7 +36,7 @@ export class SaltedReads {
     // What has failed once goes where the answer certainly is.
     if (this.#hints.size === 0 || attempts > 0 || request.attempt > 1 || !isLinearizableGet(forward))
       return null;
-    const { clock, routing, openLane, counters } = this.#options;
+    const { clock, routing, openLane, isNear, counters } = this.#options;
     const copies = this.#hints.of(sharedKey!, clock.now());
     if (copies.length === 0) return null;
     const laneOf = (at: number): Lane | null => {
@@ -43,7 +44,7 @@ export class SaltedReads {
       return node === '' || node === avoids ? null : openLane(node);
     };
     const random = (): number => clock.random();
-    const way = saltedWay(partition, copies, laneOf, ({ load }) => load, random);
+    const way = saltedWay(partition, copies, laneOf, ({ load }) => load, random, isNear);
     if (way === undefined) return null;
     request.saltIn = way.saltIn;
     if (way.saltIn > 0) counters.saltedReads += weightOf(forward);

@@ -77,3 +77,19 @@ it('sends home what a copy cannot answer, and what is too much or too late there
     new Array(4).fill(false),
   );
 });
+
+describe('saltedWay in a zone', () => {
+  it('is the near one until that has much to do', () => {
+    const linkAt = (nearLoad: number) =>
+      saltedWay(
+        0,
+        [1],
+        (partition) => (partition === 0 ? 'far' : 'near'),
+        (link) => (link === 'near' ? nearLoad : 0),
+        () => 0,
+        (link) => link === 'near',
+      );
+    expect(linkAt(5)).toEqual({ saltIn: 2, link: 'near' });
+    expect(linkAt(50)).toEqual({ saltIn: 0, link: 'far' });
+  });
+});

@@ -5,12 +5,15 @@
  */
 import type { ErrorCode } from '../../common/errors.ts';
 import { SALT_HINT_MS, SALT_HINTS_MAX } from '../../common/limits.ts';
-import { lessLoaded } from '../../common/replica-choice.ts';
+import { nearest } from '../../common/replica-choice.ts';
 
 interface Hint {
   partitions: readonly number[];
   readonly until: number;
 }
+
+/** A way that is near is preferred only while less is unanswered there: a key is salted to spread its load. */
+const NEAR_LOAD_MAX = 16;
 
 const NOWHERE: readonly number[] = [];
 
@@ -74,7 +77,7 @@ export interface SaltedWay<L> {
 
 /**
  * Returns the less loaded of two random ways, of those that are open; undefined if none is. `linkOf` gives the way to a partition's leader, or null.
- * Who leads several of them is one way, home before copies.
+ * Who leads several of them is one way, home before copies. Those that are near come first while they have little to do.
  */
 export function saltedWay<L>(
   home: number,
@@ -82,6 +85,7 @@ export function saltedWay<L>(
   linkOf: (partition: number) => L | null,
   loadOf: (link: L) => number,
   random: () => number,
+  isNear: (link: L) => boolean = () => false,
 ): SaltedWay<L> | undefined {
   const ways: SaltedWay<L>[] = [];
   for (const partition of [home, ...copies]) {
@@ -89,5 +93,6 @@ export function saltedWay<L>(
     if (link === null || ways.some((way) => way.link === link)) continue;
     ways.push({ saltIn: partition === home ? 0 : partition + 1, link });
   }
-  return lessLoaded(ways, ({ link }) => loadOf(link), random);
+  const isPreferred = ({ link }: SaltedWay<L>): boolean => loadOf(link) < NEAR_LOAD_MAX && isNear(link);
+  return nearest(ways, isPreferred, ({ link }) => loadOf(link), random);
 }
