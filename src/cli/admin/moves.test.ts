@@ -1,9 +1,10 @@
+import { Command } from 'commander';
 import { afterEach, describe, expect, it } from 'vitest';
 import { listen } from '../../../test/support/fixtures/wire.ts';
 import { MOVE_SETTINGS } from '../../common/topology.ts';
 import type { MovesReply, MovesRequest } from '../../wire/protocol/messages.ts';
 import { drained, drainedText } from './members.ts';
-import { askMoves, moveAll } from './moves.ts';
+import { addRebalanceCommand, askMoves, moveAll } from './moves.ts';
 
 const cleanups: (() => unknown)[] = [];
 afterEach(async () => {
@@ -53,6 +54,19 @@ describe('askMoves', () => {
     await expect(askMoves(flags, { order: 'MOVES_TELL' })).rejects.toMatchObject({
       code: 'VERSION_MISMATCH',
       message: expect.stringContaining('the router is of a version that moves no replicas: update it first'),
+    });
+  });
+});
+
+describe('rebalance --leader-zone', () => {
+  it('says plainly that the router has passed over it', async () => {
+    const { flags } = await router(() => IDLE);
+    const program = new Command();
+    addRebalanceCommand(program, () => {});
+    const run = program.parseAsync(['rebalance', '--url', flags.url, '--leader-zone', 'a'], { from: 'user' });
+    await expect(run).rejects.toMatchObject({
+      code: 'VERSION_MISMATCH',
+      message: expect.stringContaining('knows no leader zone: update it first'),
     });
   });
 });

@@ -132,23 +132,31 @@ interface RebalanceFlags extends ClusterOptions {
   readonly lostAfter?: number;
   readonly automatic?: boolean;
   readonly replicationFactor?: number;
+  /** False: none any more. */
+  readonly leaderZone?: string | false;
 }
 
 function isChange(flags: RebalanceFlags): boolean {
-  const { rate, perNode, lostAfter, automatic, replicationFactor } = flags;
-  return [rate, perNode, lostAfter, automatic, replicationFactor].some((value) => value !== undefined);
+  const { rate, perNode, lostAfter, automatic, replicationFactor, leaderZone } = flags;
+  return [rate, perNode, lostAfter, automatic, replicationFactor, leaderZone].some((value) => value !== undefined);
 }
 
 /** Changes the settings that are named; what is not, the router leaves as it is. */
-function configure(flags: RebalanceFlags): Promise<MovesReply> {
+async function configure(flags: RebalanceFlags): Promise<MovesReply> {
   const { rate, perNode, lostAfter, automatic, replicationFactor = 0 } = flags;
+  const leaderZone = flags.leaderZone === false ? '' : flags.leaderZone;
   const settings: MoveChange = given({
     bytesPerSecond: rate,
     perNode,
     lostAfterSeconds: lostAfter,
     automatic,
+    leaderZone,
   });
-  return askMoves(flags, { order: 'MOVES_CONFIGURE', settings, replicationFactor });
+  const reply = await askMoves(flags, { order: 'MOVES_CONFIGURE', settings, replicationFactor });
+  // An earlier version passes over the field.
+  if (!leaderZone || reply.settings?.leaderZone) return reply;
+  const text = 'the router is of a version that knows no leader zone: update it first (docs/UPGRADES.md)';
+  throw new RingkeepError('VERSION_MISMATCH', `${text}; it has taken any other setting that was named`);
 }
 
 const HELP = `
@@ -163,6 +171,7 @@ Examples:
   ringkeep rebalance --abort
   ringkeep rebalance --rate 64MiB --per-node 4
   ringkeep rebalance --replication-factor 5
+  ringkeep rebalance --leader-zone a
 `;
 
 /** Begins a plan or ends one. Returns the exit status: somebody may end a plan that is waited for. */
@@ -208,6 +217,8 @@ export function addRebalanceCommand(program: Command, done: SetStatus): void {
     )
     .option('--automatic <on|off>', 'whether moves begin by themselves', onOrOff)
     .option('--replication-factor <n>', 'nodes that hold each partition', count(1, REPLICATION_FACTOR_MAX))
+    .option('--leader-zone <zone>', 'lead partitions from this zone wherever a voter there is well')
+    .option('--no-leader-zone', 'lead them from any zone again')
     .addHelpText('after', HELP)
     .action(async (flags: RebalanceFlags) => {
       const modes = [flags.plan, flags.abort, flags.show, isChange(flags)].filter(Boolean).length;

@@ -182,11 +182,12 @@ export function endText(shown: ShownMoves, none: string): string {
 
 /** Returns what `rebalance --show` tells of settings. */
 export function settingsText({ settings, replicationFactor }: ShownMoves): string {
-  const { bytesPerSecond, perNode, lostAfterSeconds, automatic } = settings;
+  const { bytesPerSecond, perNode, lostAfterSeconds, automatic, leaderZone } = settings;
   const lost = lostAfterSeconds === 0 ? 'never' : `after ${duration(lostAfterSeconds)}`;
   return [
     `Each partition is on ${replicationFactor} nodes.`,
     `Moves begin ${automatic ? 'by themselves' : 'when they are asked for'}, at ${formatBytes(bytesPerSecond)}/s per node, ${perNode} at a time.`,
     `A node that is away is replaced: ${lost}.`,
+    leaderZone ? `Leaders are in zone ${leaderZone} wherever a voter there is well.` : 'Leaders are in any zone.',
   ].join('\n');
 }

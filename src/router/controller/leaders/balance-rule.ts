@@ -102,6 +102,24 @@ function unwind(end: string, arrivedBy: ReadonlyMap<string, Handover | null>): H
   return path;
 }
 
+/**
+ * Returns one hand-over that brings a leader to the nodes that are preferred, to the one with the fewest that can take it; empty when
+ * none can come. `preferred` has their numbers of leaders.
+ */
+export function gatherLeaders(
+  preferred: ReadonlyMap<string, number>,
+  leaderships: readonly Leadership[],
+): Handover[] {
+  for (const { partition, leader, candidates } of leaderships) {
+    if (preferred.has(leader)) continue;
+    const [to] = candidates
+      .filter((node) => preferred.has(node))
+      .sort((a, b) => preferred.get(a)! - preferred.get(b)!);
+    if (to !== undefined) return [{ partition, from: leader, to }];
+  }
+  return [];
+}
+
 /** A node may take so much more than the mean before leaders are handed over for it, and a hand-over has to gain so much of the mean. */
 const EXCESS = 0.2;
 const GAIN = 0.1;

@@ -1,9 +1,11 @@
 /**
- * Begins hand-overs of leaders: away from nodes that drain, and to balance the nodes when all has been quiet for a while, by
- * number first, then by the requests that they take. Which ones balance them, `balance-rule.ts` says.
+ * Begins hand-overs of leaders: away from nodes that drain, and, when all has been quiet for a while, into the leader zone and to balance
+ * the nodes, by number first, then by the requests that they take. Which ones do that, `balance-rule.ts` says.
+ * INVARIANT: the nodes in the leader zone and the others are balanced each among themselves, so no balance takes a leader out of it.
  */
 import type { Context, PartitionState } from '../state/index.ts';
-import { balanceByCount, balanceByLoad, type Handover, type LoadedLeadership } from './balance-rule.ts';
+import { balanceByCount, balanceByLoad, gatherLeaders, type Handover, type LoadedLeadership } from './balance-rule.ts';
+import { isInLeaderZone } from './leader-zone.ts';
 import { bestTarget, canLead, countChanges, startChange } from './planned-change.ts';
 
 /** How often it is looked at what leaders take: their nodes tell it every few seconds. */
@@ -31,14 +33,19 @@ export function balanceLeaders(context: Context, now: number): void {
     const load = nodes.loadOf(partition, record.leader.node);
     leaderships.push({ partition, leader, load, candidates: candidates.map(({ node }) => node) });
   }
-  const [byCount] = balanceByCount(counts, leaderships);
+  const inside = new Map([...counts].filter(([node]) => isInLeaderZone(context, node)));
+  const outside = new Map([...counts].filter(([node]) => !inside.has(node)));
+  const [homeward] = inside.size === 0 ? [] : gatherLeaders(inside, leaderships);
+  if (homeward !== undefined) return handOver(context, homeward, now);
+  const groups = [inside, outside].filter(({ size }) => size > 1);
+  const [byCount] = groups.flatMap((group) => balanceByCount(group, leaderships));
   if (byCount !== undefined) return handOver(context, byCount, now);
   // What leaders take is known some time after they have begun: a hand-over is judged before the next one.
   if (now - youngest < options.loadSteadyMs || now - context.loadLookedAt < LOOK_MS) return;
   if (countChanges(context, () => true) > 0) return;
   context.loadLookedAt = now;
-  for (const handover of balanceByLoad(counts, leaderships, options.loadLeast))
-    handOver(context, handover, now);
+  const reliefs = groups.map((group) => balanceByLoad(group, leaderships, options.loadLeast));
+  for (const handover of reliefs.find(({ length }) => length > 0) ?? []) handOver(context, handover, now);
 }
 
 function handOver(context: Context, { partition, to }: Handover, now: number): void {

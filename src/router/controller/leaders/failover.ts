@@ -30,6 +30,7 @@ import {
   sealedReplicas,
   writeRecord,
 } from '../state/index.ts';
+import { isInLeaderZone } from './leader-zone.ts';
 import { hasLostOneOfTwo, leadsAlone } from './two-voters.ts';
 
 /** Answers to Seals, by replica id. */
@@ -273,7 +274,7 @@ function awaitsOldLeader(context: Context, state: PartitionState, now: number, r
   return false;
 }
 
-/** The highest last (epoch, index) wins; ties go to whoever makes for the better balance. */
+/** The highest last (epoch, index) wins; ties go to the leader zone, and to whoever makes for the better balance. */
 function chooseLeader(context: Context, state: PartitionState, replies: Replies): void {
   const record = state.record!;
   let best: { replica: Replica; reply: SealReply } | null = null;
@@ -327,6 +328,7 @@ function rank(context: Context, state: PartitionState, replica: Replica): number
     no(context.nodes.live(replica.node) !== null),
     no(!context.nodes.isDraining(replica.node)),
     no(state.change?.preferred === replica.id),
+    no(isInLeaderZone(context, replica.node)),
     no(state.lastLeader?.replica === replica.id),
     no(first && record.voters[0]!.id === replica.id),
     context.leaderCounts.get(replica.node) ?? 0,

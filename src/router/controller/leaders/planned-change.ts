@@ -16,6 +16,7 @@ import {
   sameSet,
 } from '../state/index.ts';
 import { reserveEpoch } from './failover.ts';
+import { isInLeaderZone } from './leader-zone.ts';
 
 /** Entries by which a follower may trail and still count as a good target: a Prepare closes such a gap in a moment. */
 const LAG_SMALL = 1_000;
@@ -101,7 +102,7 @@ export function finishChange(context: Context, state: PartitionState, now: numbe
   });
 }
 
-/** The voter that should lead next: live, healthy, not draining, not far behind, with few leaderships. */
+/** The voter that should lead next: live, healthy, not draining, not far behind, in the leader zone, with few leaderships. */
 export function bestTarget(context: Context, state: PartitionState): Replica | null {
   const record = state.record!;
   const candidates = record.voters.filter((replica) => canLead(context, state, replica));
@@ -111,7 +112,8 @@ export function bestTarget(context: Context, state: PartitionState): Replica | n
   const highest = Math.max(...candidates.map(lastIndex));
   const behind = (replica: Replica): number => (highest - lastIndex(replica) > LAG_SMALL ? 1 : 0);
   const leaders = (replica: Replica): number => context.leaderCounts.get(replica.node) ?? 0;
-  candidates.sort((a, b) => behind(a) - behind(b) || leaders(a) - leaders(b) || (a.id < b.id ? -1 : 1));
+  const outside = (replica: Replica): number => (isInLeaderZone(context, replica.node) ? 0 : 1);
+  candidates.sort((a, b) => behind(a) - behind(b) || outside(a) - outside(b) || leaders(a) - leaders(b) || (a.id < b.id ? -1 : 1));
   return candidates[0]!;
 }
 

@@ -12,7 +12,7 @@ import {
   MOVES_PER_NODE_MAX,
   REPLICATION_FACTOR_MAX,
 } from '../../../common/limits.ts';
-import type { Membership, MoveSettings } from '../../../common/topology.ts';
+import type { Membership, MoveSettings, NodeRecord } from '../../../common/topology.ts';
 import type { Move, MoveChange, MovesReply, MovesRequest } from '../../../wire/protocol/index.ts';
 import { type Context, emit, isGone, isMember, type MoveConfiguration, writeNodes } from '../state/index.ts';
 import { explainReplicas } from './explain.ts';
@@ -113,6 +113,7 @@ export class MoveOrders {
     if (lostAfterSeconds !== 0)
       checkRange('lost after, in seconds,', lostAfterSeconds, LOST_AFTER_S_MIN, LOST_AFTER_S_MAX);
     checkRange('a replication factor', replicationFactor, 1, REPLICATION_FACTOR_MAX);
+    checkZone(change.leaderZone, store.nodes().filter(isMember));
     const members = store.nodes().filter(isMember).length;
     if (replicationFactor !== undefined && replicationFactor > members)
       refuse(`a replication factor of ${replicationFactor} needs as many nodes, there are ${members}`);
@@ -226,17 +227,26 @@ export function stepConfiguration(context: Context): void {
 /** Only what is named: the rest stays, whoever else changes it at the same time. */
 function changeOf({ settings, replicationFactor }: MovesRequest): MoveConfiguration {
   const change: { -readonly [Name in keyof MoveSettings]?: MoveSettings[Name] } = {};
-  const { bytesPerSecond, perNode, lostAfterSeconds, automatic }: MoveChange = settings ?? {};
+  const { bytesPerSecond, perNode, lostAfterSeconds, automatic, leaderZone }: MoveChange = settings ?? {};
   if (bytesPerSecond !== undefined) change.bytesPerSecond = bytesPerSecond;
   if (perNode !== undefined) change.perNode = perNode;
   if (lostAfterSeconds !== undefined) change.lostAfterSeconds = lostAfterSeconds;
   if (automatic !== undefined) change.automatic = automatic;
+  if (leaderZone !== undefined) change.leaderZone = leaderZone;
   return replicationFactor === 0 ? change : { ...change, replicationFactor };
 }
 
 function checkRange(what: string, value: number | undefined, least: number, most: number): void {
   if (value === undefined || (Number.isSafeInteger(value) && value >= least && value <= most)) return;
   refuse(`${what} is a whole number from ${least} to ${most}`);
+}
+
+/** A misspelt zone would be no preference at all, silently. */
+function checkZone(zone: string | undefined, members: readonly NodeRecord[]): void {
+  const zones = [...new Set(members.map((node) => node.zone))].filter(Boolean).sort();
+  if (!zone || zones.includes(zone)) return;
+  const known = zones.length === 0 ? 'none was started with --zone' : `there are ${zones.join(', ')}`;
+  refuse(`no node is in zone ${zone}; ${known}`);
 }
 
 function refuse(text: string): never {

@@ -120,6 +120,26 @@ describe('placePartitions', () => {
     for (const set of voters) expect(new Set(set.map((node) => zoneOf.get(node))).size).toBe(3);
   });
 
+  it('gives every partition one voter in each of three zones of any sizes, at first and after they have changed', () => {
+    const size = fc.integer({ min: 1, max: 12 });
+    const sizes = fc.tuple(size, size, size);
+    const inZones = (counts: readonly number[]): RingNode[] =>
+      ['a', 'b', 'c'].flatMap((zone, at) =>
+        Array.from({ length: counts[at]! }, (_, n) => ({ id: `${zone}${n}`, zone })),
+      );
+    const zonesOf = (voters: readonly (readonly string[])[]): Set<string> =>
+      new Set(voters.map((set) => set.map((id) => id[0]!).sort().join('')));
+    fc.assert(
+      fc.property(sizes, sizes, fc.integer({ min: 1, max: 96 }), (before, now, partitions) => {
+        const shape = { partitions, replicationFactor: 3 };
+        const { voters } = placePartitions({ ...shape, nodes: inZones(before) });
+        expect(zonesOf(voters)).toEqual(new Set(['abc']));
+        const { moves } = planMoves(voters, { ...shape, nodes: inZones(now) });
+        expect(zonesOf(applied(voters, moves))).toEqual(new Set(['abc']));
+      }),
+    );
+  });
+
   it('uses every zone once before any twice where there are fewer zones than voters', () => {
     const nodes = nodesOf(6, 2);
     const zoneOf = new Map(nodes.map(({ id, zone }) => [id, zone]));
