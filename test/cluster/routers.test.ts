@@ -10,7 +10,11 @@ function until(what: string, holds: () => boolean | Promise<boolean>): Promise<t
 }
 
 /** Starts a router in the zone of its name, and waits until the cluster lists it. */
-async function follower(cluster: OperatedCluster, id: string, listen = '127.0.0.1:0'): Promise<RunningRouter> {
+async function follower(
+  cluster: OperatedCluster,
+  id: string,
+  listen = '127.0.0.1:0',
+): Promise<RunningRouter> {
   const router = await startRouter({ id, zone: id, listen, topology: cluster.url, log: silentLog });
   onTestFinished(() => router.kill());
   await until(`${id} is listed`, async () => {
@@ -50,23 +54,26 @@ describe('clients that are given one router', () => {
     await end();
   });
 
-  it.each(['kill', 'stop'] as const)('survive its %s without a failed call, and return when it is back', async (how) => {
-    const cluster = await openCluster();
-    const given = await follower(cluster, 'b');
-    const clients = Array.from({ length: 16 }, () => connect(given.url, { zone: 'b' }));
-    onTestFinished(() => {
-      for (const db of clients) db.destroy();
-    });
-    const { places, end } = keepBusy(clients);
-    const allAt = (id: string) => until(`all are at ${id}`, () => places.every((place) => place === id));
-    await allAt('b');
-    await Promise.all(clients.map((db) => db.get('k')));
-    await given[how]();
-    await allAt('router');
-    await follower(cluster, 'b', given.address);
-    await allAt('b');
-    await end();
-  });
+  it.each(['kill', 'stop'] as const)(
+    'survive its %s without a failed call, and return when it is back',
+    async (how) => {
+      const cluster = await openCluster();
+      const given = await follower(cluster, 'b');
+      const clients = Array.from({ length: 16 }, () => connect(given.url, { zone: 'b' }));
+      onTestFinished(() => {
+        for (const db of clients) db.destroy();
+      });
+      const { places, end } = keepBusy(clients);
+      const allAt = (id: string) => until(`all are at ${id}`, () => places.every((place) => place === id));
+      await allAt('b');
+      await Promise.all(clients.map((db) => db.get('k')));
+      await given[how]();
+      await allAt('router');
+      await follower(cluster, 'b', given.address);
+      await allAt('b');
+      await end();
+    },
+  );
 
   it('miss no change of a watch when they move', async () => {
     const cluster = await openCluster();

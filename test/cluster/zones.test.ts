@@ -41,7 +41,11 @@ it('leads from the zone that is preferred, over a restart of the router and the 
   const rebalance = (...args: string[]) => runCommand(['rebalance', '--url', router.url, ...args]);
   const ledBy = (node: string, wanted: number) =>
     eventually(`${node} leads ${wanted}`, async () => {
-      const { topology } = await grpcConnector.adminStatus(router.address, makeHello({ role: 'client' }), 5_000);
+      const { topology } = await grpcConnector.adminStatus(
+        router.address,
+        makeHello({ role: 'client' }),
+        5_000,
+      );
       return topology!.records.filter(({ leader }) => leader?.node === node).length === wanted || null;
     });
 

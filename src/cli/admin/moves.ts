@@ -138,7 +138,9 @@ interface RebalanceFlags extends ClusterOptions {
 
 function isChange(flags: RebalanceFlags): boolean {
   const { rate, perNode, lostAfter, automatic, replicationFactor, leaderZone } = flags;
-  return [rate, perNode, lostAfter, automatic, replicationFactor, leaderZone].some((value) => value !== undefined);
+  return [rate, perNode, lostAfter, automatic, replicationFactor, leaderZone].some(
+    (value) => value !== undefined,
+  );
 }
 
 /** Changes the settings that are named; what is not, the router leaves as it is. */

@@ -188,6 +188,8 @@ export function settingsText({ settings, replicationFactor }: ShownMoves): strin
     `Each partition is on ${replicationFactor} nodes.`,
     `Moves begin ${automatic ? 'by themselves' : 'when they are asked for'}, at ${formatBytes(bytesPerSecond)}/s per node, ${perNode} at a time.`,
     `A node that is away is replaced: ${lost}.`,
-    leaderZone ? `Leaders are in zone ${leaderZone} wherever a voter there is well.` : 'Leaders are in any zone.',
+    leaderZone
+      ? `Leaders are in zone ${leaderZone} wherever a voter there is well.`
+      : 'Leaders are in any zone.',
   ].join('\n');
 }

@@ -84,9 +84,11 @@ export class RoutedRoutes implements Routes {
     this.#closed = true;
   }
 
-  /** Opens the stream that is due, if one is. */
-  #dial(now: number): void {
-    const address = this.#closed ? null : this.#due(now);
+  /** Opens the stream that is due, if one is; to the address of `shunned` only if no other is. */
+  #dial(now: number, shunned?: Dial): void {
+    if (this.#closed) return;
+    const other = shunned && this.#book.next(now, [{ ...shunned, since: Number.NEGATIVE_INFINITY }]);
+    const address = other ?? this.#due(now);
     if (address === null) return;
     const lane = this.#host.dialer.openLane(address, '', {
       opened: (_, welcome) => this.#opened(link, welcome),
@@ -162,9 +164,10 @@ export class RoutedRoutes implements Routes {
   #draining(link: Link): void {
     if (link !== this.#current) return;
     this.#left.add(link);
+    const now = this.#host.now();
     this.#setCurrent(null);
-    this.#book.failed(link, this.#host.now(), this.#host.random());
-    this.#dial(this.#host.now());
+    this.#book.left(link, now, this.#host.random());
+    this.#dial(now, link);
   }
 
   #ended(link: Link, error: RingkeepError): void {

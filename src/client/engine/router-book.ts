@@ -160,16 +160,21 @@ export class RouterBook {
   /** Notes that a router of this cluster has answered at an address. */
   welcomed(address: string): void {
     const entry = this.#entries.get(address);
-    if (entry === undefined) return;
-    entry.isTrusted = true;
-    entry.retries.succeeded();
+    if (entry !== undefined) entry.isTrusted = true;
+    // Pauses are for a client that finds nobody.
+    for (const { retries } of this.#entries.values()) retries.succeeded();
   }
 
   /** Notes that a stream has failed or ended. One that was welcomed counts too: else a router that dies of every stream is hammered. */
-  failed({ address, since }: Dial, now: number, random: number): void {
+  failed(dial: Dial, now: number, random: number): void {
+    this.#entries.get(dial.address)?.retries.failed(now, random);
+    this.left(dial, now, random);
+  }
+
+  /** Notes that a router has sent the client away: it is not moved to for a while, but may be dialed for want of another. */
+  left({ address, since }: Dial, now: number, random: number): void {
     const entry = this.#entries.get(address);
     if (entry === undefined) return;
-    entry.retries.failed(now, random);
     entry.setbacks = now - since > BOOK_TIMES.pauseMsMax ? 1 : entry.setbacks + 1;
     entry.setbackAt = now;
     entry.jitter = (1 + random) / 2;

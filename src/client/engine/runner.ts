@@ -139,9 +139,7 @@ export class OperationRunner {
       fatal: (error) => this.#fatal(error),
     };
     this.#routes =
-      mode === 'routed'
-        ? new RoutedRoutes(host, options)
-        : new DirectRoutes(host, options, this.#hotKeys);
+      mode === 'routed' ? new RoutedRoutes(host, options) : new DirectRoutes(host, options, this.#hotKeys);
   }
 
   /** Operations that have not ended; a run stands for its calls. */

@@ -71,7 +71,13 @@ export class Dispatcher {
     this.#requests = requests;
     const openLane = (node: string): Lane | null => this.#openLane(node);
     const { clock } = options;
-    this.#salted = new SaltedReads({ counters, routing: this.#routing, openLane, isNear: this.#isNear, clock });
+    this.#salted = new SaltedReads({
+      counters,
+      routing: this.#routing,
+      openLane,
+      isNear: this.#isNear,
+      clock,
+    });
   }
 
   /** Of the cluster; 0 before it is formed. */

@@ -15,7 +15,11 @@ async function start(): Promise<void> {
 }
 
 function tell(...ids: string[]): void {
-  router.proxy.applyTopology({ ...topologyOf([], []), full: false, routers: ids.map((id) => routerRecord(id)) });
+  router.proxy.applyTopology({
+    ...topologyOf([], []),
+    full: false,
+    routers: ids.map((id) => routerRecord(id)),
+  });
 }
 
 /** All that was said before has arrived by then. */

@@ -8,7 +8,13 @@
 import { assert, RingkeepError } from '../../../src/common/errors.ts';
 import { partitionOf } from '../../../src/common/hash.ts';
 import { PROTOCOL_MAX, RUN_OPERATIONS_MAX } from '../../../src/common/limits.ts';
-import type { AckLevel, NodeRecord, PartitionRecord, RouterRecord, Topology } from '../../../src/common/topology.ts';
+import type {
+  AckLevel,
+  NodeRecord,
+  PartitionRecord,
+  RouterRecord,
+  Topology,
+} from '../../../src/common/topology.ts';
 import type { Connector, RequestStreamHandlers, WatchHandlers } from '../../../src/wire/protocol/contract.ts';
 import { NO_DETAILS } from '../../../src/wire/protocol/failure.ts';
 import { answerHello } from '../../../src/wire/protocol/handshake.ts';

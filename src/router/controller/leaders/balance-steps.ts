@@ -4,7 +4,13 @@
  * INVARIANT: the nodes in the leader zone and the others are balanced each among themselves, so no balance takes a leader out of it.
  */
 import type { Context, PartitionState } from '../state/index.ts';
-import { balanceByCount, balanceByLoad, gatherLeaders, type Handover, type LoadedLeadership } from './balance-rule.ts';
+import {
+  balanceByCount,
+  balanceByLoad,
+  gatherLeaders,
+  type Handover,
+  type LoadedLeadership,
+} from './balance-rule.ts';
 import { isInLeaderZone } from './leader-zone.ts';
 import { bestTarget, canLead, countChanges, startChange } from './planned-change.ts';
 

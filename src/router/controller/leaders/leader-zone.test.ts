@@ -1,6 +1,7 @@
 /** The zone that leaders are preferred in, with scripted nodes on virtual time. */
 import { describe, expect, it } from 'vitest';
-import { configure, type Lab, LIMIT_MS, lab, PARTITIONS } from '../../../../test/support/fixtures/moves-lab.ts';
+import { configure, type Lab, lab, PARTITIONS } from '../../../../test/support/fixtures/moves-lab.ts';
+import { CONTROLLER_DEFAULTS } from '../state/index.ts';
 
 const SIX = ['a1', 'a2', 'b1', 'b2', 'c1', 'c2'];
 
@@ -22,10 +23,10 @@ function ledIn(one: Lab, prefix: string): number {
 }
 
 /** Lets leaders go where they belong, and checks that they stay there. */
-function rest({ cluster }: Lab): void {
-  cluster.run(LIMIT_MS);
+function rest({ cluster }: Lab, ms = 8_000): void {
+  cluster.run(ms);
   const changes = cluster.named('leader_chosen').length;
-  cluster.run(LIMIT_MS);
+  cluster.run(ms);
   expect(cluster.named('leader_chosen')).toHaveLength(changes);
   expect(cluster.settled()).toBe(true);
 }
@@ -49,7 +50,7 @@ describe('a leader zone', () => {
     expect([ledIn(one, 'a1'), ledIn(one, 'a2')]).toEqual([6, 6]);
     const hot = [...leaders(one).keys()].filter((partition) => leaders(one)[partition] === 'a1').slice(0, 2);
     for (const node of one.cluster.nodes.values()) node.loadOf = (at) => (hot.includes(at) ? 5_000 : 10);
-    rest(one);
+    rest(one, CONTROLLER_DEFAULTS.loadSteadyMs + 5_000);
     expect(hot.map((partition) => leaders(one)[partition]).sort()).toEqual(['a1', 'a2']);
     expect([ledIn(one, 'a1'), ledIn(one, 'a2')]).toEqual([6, 6]);
   });

@@ -113,7 +113,10 @@ export function bestTarget(context: Context, state: PartitionState): Replica | n
   const behind = (replica: Replica): number => (highest - lastIndex(replica) > LAG_SMALL ? 1 : 0);
   const leaders = (replica: Replica): number => context.leaderCounts.get(replica.node) ?? 0;
   const outside = (replica: Replica): number => (isInLeaderZone(context, replica.node) ? 0 : 1);
-  candidates.sort((a, b) => behind(a) - behind(b) || outside(a) - outside(b) || leaders(a) - leaders(b) || (a.id < b.id ? -1 : 1));
+  candidates.sort(
+    (a, b) =>
+      behind(a) - behind(b) || outside(a) - outside(b) || leaders(a) - leaders(b) || (a.id < b.id ? -1 : 1),
+  );
   return candidates[0]!;
 }
 

@@ -128,7 +128,14 @@ describe('placePartitions', () => {
         Array.from({ length: counts[at]! }, (_, n) => ({ id: `${zone}${n}`, zone })),
       );
     const zonesOf = (voters: readonly (readonly string[])[]): Set<string> =>
-      new Set(voters.map((set) => set.map((id) => id[0]!).sort().join('')));
+      new Set(
+        voters.map((set) =>
+          set
+            .map((id) => id[0]!)
+            .sort()
+            .join(''),
+        ),
+      );
     fc.assert(
       fc.property(sizes, sizes, fc.integer({ min: 1, max: 96 }), (before, now, partitions) => {
         const shape = { partitions, replicationFactor: 3 };
