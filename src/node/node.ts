@@ -235,7 +235,12 @@ class NodeShell {
   async #listen(): Promise<void> {
     const { options } = this;
     const services: Services = {
-      keyValue: { onStream: (peer, stream) => this.#runner.serve(peer, stream) },
+      keyValue: {
+        onStream: (peer, stream) => {
+          if (peer.hello.router) this.#controllers?.hearOf([peer.hello.router]);
+          return this.#runner.serve(peer, stream);
+        },
+      },
       topology: this.#watchers.service,
       replication: this.#peers.service,
       admin: adminService(

@@ -42,6 +42,7 @@ import {
   askHot,
   ClusterScrubs,
   ControlDesk,
+  Knocks,
   KnownTopology,
   routersChange,
   TopologyFeed,
@@ -84,6 +85,7 @@ class Router {
   readonly #desk: ControlDesk;
   readonly #seat: Seat;
   readonly #feed: TopologyFeed;
+  readonly #knocks: Knocks;
   readonly #proxy: RequestProxy;
   readonly #watchers: TopologyWatchers;
   readonly #scrubs: ClusterScrubs;
@@ -134,6 +136,11 @@ class Router {
       self: () => this.#self(),
       onChange: () => this.#followSeat(),
       onFatal: (error) => this.#failStop(error),
+    });
+    this.#knocks = new Knocks({
+      ...{ connector, addressOf },
+      helloTo: (node) => ({ ...this.#hello(node), router: this.#self() }),
+      absent: () => this.#desk.shell?.absentNodes() ?? [],
     });
     this.#feed = new TopologyFeed({
       connector,
@@ -236,6 +243,7 @@ class Router {
     this.#isOver = true;
     this.#stopTicks?.();
     this.#feed.follow(null);
+    this.#knocks.stop();
     this.#scrubs.stop();
     this.#desk.close();
   }
@@ -340,6 +348,7 @@ class Router {
     this.#feed.follow(shell === null ? this.#toFollow() : null);
     this.#desk.refer(this.#heardOf());
     if (shell !== null) {
+      if (this.#seat.place.kind === 'etcd') this.#knocks.tick();
       if (!isDeepStrictEqual(this.#roster(), this.#known.routers)) shell.tellRouters();
     } else if (was.controller && this.#known.routers.length > 0) {
       this.#takeTopology(routersChange(this.#known.snapshot()!, this.#routers()));

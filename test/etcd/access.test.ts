@@ -1,6 +1,10 @@
 /** A router and an etcd with TLS, certificates of clients, and users. */
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
-import { beforeAll, describe, expect, it } from 'vitest';
+import { createServer } from 'node:tls';
+import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import type { RouterOptions } from '../../src/router/index.ts';
 import { runCommand } from '../support/command.ts';
 import { lacksEtcd, makeCertificates, TestEtcd } from '../support/etcd.ts';
@@ -61,6 +65,19 @@ describe.skipIf(lacksEtcd())('an etcd with TLS and users', () => {
     const { waitingFor, storeTrouble } = await site.status('r1');
     expect(storeTrouble).toMatch(/certificate/);
     expect(waitingFor).toContain(storeTrouble);
+  });
+
+  it('is not trusted with the certificate of another address', async () => {
+    const site = new Site();
+    const { ca, cert, key } = await makeCertificates(site.directory, 'ours', '127.0.0.9');
+    const server = createServer({ cert: readFileSync(cert), key: readFileSync(key) }).listen(0, '127.0.0.1');
+    onTestFinished(() => void server.close());
+    await once(server, 'listening');
+    const topology = `etcds://127.0.0.1:${(server.address() as AddressInfo).port}`;
+    await site.router('r1', { topology, etcd: { ca } });
+    await soon(async () =>
+      expect((await site.status('r1')).storeTrouble).toMatch(/127\.0\.0\.1 is not in the cert/),
+    );
   });
 
   it.each([

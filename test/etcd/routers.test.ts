@@ -75,6 +75,13 @@ describe.skipIf(lacksEtcd())('routers with etcd', () => {
     expect(await site.settled('r1', 'n1')).toBe('r2');
   });
 
+  it('are found by nodes that know only routers which have gone', async () => {
+    const { site, topology } = await startSite();
+    await Promise.all([site.kill('r1'), site.kill('r2'), site.kill('n1')]);
+    await site.router('r3', { topology });
+    expect(await site.settled('r3', 'n1')).toBe('r3');
+  });
+
   it('leave the seat to one that hears the nodes', async () => {
     const [site, topology] = [new Site(), etcd.freshUrl()];
     // Nobody listens where it says that it is.

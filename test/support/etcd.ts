@@ -33,15 +33,16 @@ export interface TlsFiles {
 }
 
 /** Makes an authority, and a certificate of it, in a directory. */
-export async function makeCertificates(directory: string, name: string): Promise<TlsFiles> {
+export async function makeCertificates(directory: string, name: string, ip = '127.0.0.1'): Promise<TlsFiles> {
   const [ca, caKey, cert, key] = ['ca.pem', 'ca.key', 'cert.pem', 'cert.key'].map((file) =>
     join(directory, `${name}-${file}`),
   ) as [string, string, string, string];
   const request = 'req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 2'.split(' ');
   await run('openssl', [...request, '-subj', `/CN=${name}`, '-keyout', caKey, '-out', ca]);
-  const extensions = ['subjectAltName=IP:127.0.0.1,DNS:localhost', 'basicConstraints=CA:FALSE'].flatMap(
-    (text) => ['-addext', text],
-  );
+  const extensions = [`subjectAltName=IP:${ip}`, 'basicConstraints=CA:FALSE'].flatMap((text) => [
+    '-addext',
+    text,
+  ]);
   await run('openssl', [
     ...request,
     ...extensions,

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { expect, onTestFinished, vi } from 'vitest';
+import { expect, onTestFailed, onTestFinished, vi } from 'vitest';
 import { freePort } from '../../lab/chaos/cluster/process.ts';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { createLog } from '../../src/common/log.ts';
@@ -36,6 +36,7 @@ export class Site {
   readonly #ends: (() => unknown)[] = [];
 
   constructor() {
+    onTestFailed(() => console.log(this.lines.map((line) => JSON.stringify(line)).join('\n')));
     onTestFinished(async () => {
       for (const end of this.#ends.reverse()) await end();
       rmSync(this.directory, { recursive: true, force: true });

@@ -97,8 +97,8 @@ export class ControllerLinks {
     for (const [id, address] of wanted) this.#open(address, id);
   }
 
-  /** A router that stands by may know less than this node: nobody is forgotten on its word. */
-  #hearOf(routers: readonly RouterRecord[]): void {
+  /** Takes some routers, from one that stands by or calls. That one may know less than this node: nobody is forgotten on its word. */
+  hearOf(routers: readonly RouterRecord[]): void {
     if (this.attached) return;
     this.learn([...new Map([...this.#told, ...routers].map((router) => [router.id, router])).values()]);
   }
@@ -134,7 +134,7 @@ export class ControllerLinks {
       },
       onMessage: (message) => {
         if (message.addressCheck !== null) return this.#addressChecked(address, message.addressCheck);
-        if (message.routers?.length) return this.#hearOf(message.routers);
+        if (message.routers?.length) return this.hearOf(message.routers);
         if (!this.#obeys(link)) return attachment.close();
         if (message.topology !== null && !follows) {
           follows = true;

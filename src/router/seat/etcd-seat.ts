@@ -61,15 +61,15 @@ export class EtcdSeat {
   routers: readonly RouterRecord[] = [];
   /** What keeps this router from etcd, or from being the controller; null: nothing. */
   trouble: RingkeepError | null = null;
-  /** The store of the controller run, or of the move that has ended it. */
-  store: EtcdTopologyStore | null = null;
+  /** Of the last controller run. */
+  #store: EtcdTopologyStore | null = null;
   readonly #options: EtcdSeatOptions;
   readonly #keys: EtcdKeys;
   readonly #candidacy = new Candidacy();
   #lease = 0;
   #leaseMs: number;
-  /** Of etcd, when it was read last. */
-  #revision = 0;
+  /** As the last look has found it. */
+  #head: Head | null = null;
   /** The term of the controller run, from when it is being opened; 0: there is none. */
   #term = 0;
   #runs = 0;
@@ -94,7 +94,7 @@ export class EtcdSeat {
 
   /** Ends the controller's run and keeps the seat, while `move` works on the store. */
   async whileStill<T>(move: (store: EtcdTopologyStore) => Promise<T>): Promise<T> {
-    const { store } = this;
+    const store = this.#store;
     this.#isMoving = true;
     this.#endRun('the topology is being moved');
     try {
@@ -153,13 +153,15 @@ export class EtcdSeat {
     const keys = this.#keys;
     const askedAt = performance.now();
     await this.#renew();
-    const { found, revision } = await client.txn(
+    // From before the question: the controller goes on writing meanwhile.
+    const known = [this.#head, this.#store?.head];
+    const { found } = await client.txn(
       { success: [rangeBelow(keys.seat), range(keys.head)] },
       this.#timeoutMs,
     );
     if (this.#isStopped) return;
-    this.#checkRevision(revision);
     const head = keys.headIn(found);
+    this.#checkHead(head, known);
     if (head?.move?.state === 'left') return this.#options.onLeft(head.move);
     const seat = found.find(({ key }) => key === keys.controller);
     const others = this.#takeListings(found, seat);
@@ -172,7 +174,7 @@ export class EtcdSeat {
       othersHear: Math.max(0, ...others.map(({ hears }) => hears)),
     });
     if (step !== 'hold') this.#endRun(step === 'resign' ? 'it resigns' : 'it has lost the seat');
-    else if (this.#mayAct() && this.store !== null && head?.storeId !== this.store.storeId)
+    else if (this.#mayAct() && this.#store !== null && head?.storeId !== this.#store.storeId)
       this.#endRun('etcd holds another topology now');
     else if (this.#term === 0 && !this.#isMoving) void this.#beginRun(seat!.createRevision);
     if (step !== 'hold' || desk.shell !== null) this.#note(null);
@@ -195,14 +197,18 @@ export class EtcdSeat {
     this.#leaseMs = seconds * 1_000;
   }
 
-  #checkRevision(revision: number): void {
-    if (revision < this.#revision) {
-      const action =
-        'partitions that have changed since are fenced until a quorum of their voters has been heard';
-      this.#options.log.error('etcd_went_back', { from: this.#revision, to: revision, action });
-      this.#endRun('etcd has gone back');
-    }
-    this.#revision = revision;
+  /** etcd's own revision does not tell: after a restore, leases that run out raise it before anybody looks. */
+  #checkHead(head: Head | null, known: readonly (Head | null | undefined)[]): void {
+    const revisions = known.map((each) =>
+      each && (head ?? each).storeId === each.storeId ? each.revision : 0,
+    );
+    const [from, to] = [Math.max(...revisions), head?.revision ?? 0];
+    this.#head = head;
+    if (to >= from) return;
+    const action = 'what has changed since is fenced until a quorum of its voters has been heard';
+    this.#options.log.error('etcd_went_back', { from, to, action });
+    this.#endRun('etcd has gone back');
+    this.#store = null;
   }
 
   /** Returns those of the others. */
@@ -253,13 +259,13 @@ export class EtcdSeat {
     const run = ++this.#runs;
     const isPresent = (): boolean => run === this.#runs;
     this.#term = term;
-    this.store = null;
+    this.#store = null;
     try {
       const onLost = (error: RingkeepError) => isPresent() && this.#endRun(describe(error));
       const store = await openEtcdTopologyStore(client, { term, timeoutMs: this.#leaseMs / 2, onLost });
       const state = await loadStore(store);
       if (!isPresent() || !this.#mayAct()) return;
-      this.store = store;
+      this.#store = store;
       this.#note(null);
       log.info('controller_started', { term, storeId: state.storeId });
       desk.open({ store, state, term, mayAct: () => isPresent() && this.#mayAct() });
@@ -275,7 +281,7 @@ export class EtcdSeat {
   #endRun(reason: string): void {
     if (this.#term === 0) return;
     const { desk, log, onChange } = this.#options;
-    if (this.store !== null)
+    if (this.#store !== null)
       log[this.#isStopped || this.#isMoving ? 'info' : 'warn']('controller_stopped', {
         term: this.#term,
         reason,

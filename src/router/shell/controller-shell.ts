@@ -10,7 +10,7 @@
 import { RingkeepError } from '../../common/errors.ts';
 import type { Log, LogFields } from '../../common/log.ts';
 import { Ticker } from '../../common/pulse.ts';
-import type { AckDefaults, Replica, RouterRecord, Topology } from '../../common/topology.ts';
+import type { AckDefaults, NodeRecord, Replica, RouterRecord, Topology } from '../../common/topology.ts';
 import type {
   AckChange,
   AttachSink,
@@ -194,6 +194,11 @@ export class ControllerShell implements ControlHandler {
   unavailable(): Map<number, string> {
     const unserved = this.status().partitions.filter(({ unavailable }) => unavailable !== '');
     return new Map(unserved.map(({ partition, unavailable }) => [partition, unavailable]));
+  }
+
+  /** Returns the nodes of the topology that are not attached. */
+  absentNodes(): NodeRecord[] {
+    return this.topology()?.nodes.filter(({ id }) => !this.#streams.has(id)) ?? [];
   }
 
   /** Returns what attached nodes last said of themselves. */

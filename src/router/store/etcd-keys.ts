@@ -89,7 +89,7 @@ export class EtcdKeys {
   stateIn({ storeId, revision }: Head, found: readonly KeyValue[]): StoreState {
     const entries = new Map<StoreKey, StoreEntry>();
     for (const row of found.filter(({ key }) => key.startsWith(`${this.entries}/`))) {
-      const entry = { key: row.key.slice(this.entries.length + 1), ...this.parse<object>(row) } as StoreEntry;
+      const entry = { ...this.parse<object>(row), key: row.key.slice(this.entries.length + 1) } as StoreEntry;
       const isWhole = Number.isSafeInteger(entry.revision) && entry.value instanceof Object;
       if (!isWhole || !isEntry(entry)) throw this.#damaged(row.key);
       entries.set(entry.key, entry);

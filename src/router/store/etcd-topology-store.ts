@@ -86,6 +86,11 @@ export class EtcdTopologyStore extends QueuedStore {
     return this.#head.storeId;
   }
 
+  /** As it was read or written last. */
+  get head(): Head {
+    return this.#head;
+  }
+
   override watch(listener: (commit: StoreCommit) => void): () => void {
     // Any read finds out what has happened.
     this.#stopWatch ??= this.#client.watch(this.#keys.store, () => this.read([], () => {}));

@@ -1,4 +1,6 @@
 /** The connection to one member of etcd, and what its answers mean. Which member is asked is for client.ts to say. */
+import { isIP } from 'node:net';
+import { checkServerIdentity } from 'node:tls';
 import {
   ChannelCredentials,
   type ChannelOptions,
@@ -8,6 +10,7 @@ import {
   type StatusObject,
 } from '@grpc/grpc-js';
 import { RingkeepError } from '../../common/errors.ts';
+import { parseAddress } from '../dial/index.ts';
 import { etcdMethod, type MethodName } from './methods.ts';
 
 /** PEM. Without `ca` the system's authorities count. */
@@ -58,6 +61,16 @@ function metadataOf(token: string): Metadata {
   return metadata;
 }
 
+function secureChannel(address: string, { ca, key, cert }: EtcdTls): Client {
+  const { host } = parseAddress(address);
+  const credentials = ChannelCredentials.createSsl(ca, key, cert, {
+    checkServerIdentity: (_, shown) => checkServerIdentity(host, shown),
+  });
+  // grpc-js would send a number as the server's name, which TLS forbids and Node complains of.
+  const name = isIP(host) === 0 ? {} : { 'grpc.ssl_target_name_override': 'etcd.invalid' };
+  return new Client(`dns:${address}`, credentials, { ...CHANNEL_OPTIONS, ...name });
+}
+
 /** One channel. After a failure it is closed for a new one, which knows no back-off, no old address and no old certificate. */
 export class Member {
   readonly address: string;
@@ -68,10 +81,9 @@ export class Member {
   constructor(address: string, tls: EtcdTls | null) {
     this.address = address;
     try {
-      const credentials = tls
-        ? ChannelCredentials.createSsl(tls.ca, tls.key, tls.cert)
-        : ChannelCredentials.createInsecure();
-      this.#channel = new Client(`dns:${address}`, credentials, CHANNEL_OPTIONS);
+      this.#channel = tls
+        ? secureChannel(address, tls)
+        : new Client(`dns:${address}`, ChannelCredentials.createInsecure(), CHANNEL_OPTIONS);
     } catch (cause) {
       const text = `the certificates for etcd cannot be used: ${(cause as Error).message}`;
       throw new RingkeepError('INVALID_ARGUMENT', text, 'not_applied', { cause });

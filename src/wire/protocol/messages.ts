@@ -21,7 +21,7 @@ export interface Hello {
   auth: Uint8Array; // empty for now
   expectedNode: string; // node id that the caller means to reach; empty: any
   storeId: string; // node to router: the topology store that it follows at present; empty: none
-  router?: RouterRecord | null; // of a router that watches the topology at another one
+  router?: RouterRecord | null; // of a router that follows another one, or calls on a node that has not attached
 }
 export interface Welcome {
   protocol: number;
