@@ -2,7 +2,7 @@
  * The command `topology move`: has the controller move the topology between its embedded store and etcd. The router does all of it, so
  * the command may be ended and given again at any time.
  */
-import type { Command } from 'commander';
+import { Argument, type Command } from 'commander';
 import { RingkeepError } from '../../common/errors.ts';
 import { grpcConnector } from '../../wire/dial/index.ts';
 import { type MoveTopologyReply, makeHello } from '../../wire/protocol/index.ts';
@@ -60,10 +60,10 @@ async function move(flags: MoveFlags): Promise<void> {
 
 /** Adds the command `topology`. */
 export function addTopologyCommand(program: Command): void {
-  const topology = program.command('topology').description('move the topology between a router and etcd');
-  withCluster(topology.command('move').description('move it while clients go on'))
+  withCluster(program.command('topology').description('move the topology between a router and etcd'))
+    .addArgument(new Argument('<action>', 'what to do').choices(['move']))
     .requiredOption('--to <place>', 'embedded, or etcd://HOST:PORT[,HOST:PORT...][/PREFIX]')
     .option('--dry-run', 'only check whether it can be moved', false)
     .addHelpText('after', HELP)
-    .action(move);
+    .action((_action: 'move', flags: MoveFlags) => move(flags));
 }

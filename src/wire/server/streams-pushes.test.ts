@@ -48,7 +48,8 @@ function topology(revision: number, full: boolean, reason = ''): Topology {
     partitions: 48,
     replicationFactor: 3,
     acks: { cluster: 'ACK_LEADER', keyspaces: [{ keyspace: 'orders', ack: 'ACK_ALL' }] },
-    moves: { bytesPerSecond: 2 ** 40, perNode: 3, lostAfterSeconds: 60, automatic: true },
+    moves: { bytesPerSecond: 2 ** 40, perNode: 3, lostAfterSeconds: 60, automatic: true, leaderZone: 'a' },
+    routers: [],
     full,
     nodes: [{ ...node, alive: false, reason }],
     records: [

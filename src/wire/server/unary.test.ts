@@ -345,7 +345,7 @@ describe('administration', () => {
     const moves = { order: 'MOVES_CONFIGURE', settings, node: 'n4', partition: 8 } as const;
     expect(await grpcConnector.moves(server.address, hello, moves, 2000)).toEqual({
       ...{ state: 'MOVES_CONFIGURE', reason: 'n4 NODE_MEMBER', replicationFactor: 0 },
-      settings: { bytesPerSecond: 5e9, perNode: 3, ...settings },
+      settings: { bytesPerSecond: 5e9, perNode: 3, leaderZone: '', ...settings },
       moves: [{ ...MOVE, partition: 8 }],
       stuck: [{ partition: 8, node: 'n4' }],
       choices: [{ node: 'n4', votes: true, reason: 'first', learns: false }],
