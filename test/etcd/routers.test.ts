@@ -1,7 +1,9 @@
 /** Two routers, three nodes and a real etcd of three members: who is the controller, and what goes on without one. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { beforeAll, describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { EtcdKeys } from '../../src/router/store/index.ts';
 import { grpcConnector } from '../../src/wire/dial/index.ts';
+import { EtcdClient, parseEtcdUrl, put, rangeBelow } from '../../src/wire/etcd/index.ts';
 import { lacksEtcd, TestEtcd } from '../support/etcd.ts';
 import { CLIENT, Site, soon } from '../support/routers.ts';
 
@@ -132,6 +134,22 @@ describe.skipIf(lacksEtcd())('routers with etcd', () => {
     expect(await Promise.all(keys.map((key) => db.get(key)))).toEqual(keys);
     for (const [partition, epoch] of (await epochs(site, 'r1')).entries())
       expect(epoch).toBeGreaterThanOrEqual(before[partition]!);
+  });
+
+  it('notice an older topology at once, also where the revision of etcd has not gone back', async () => {
+    const { site, topology } = await startSite();
+    const client = new EtcdClient(parseEtcdUrl(topology));
+    onTestFinished(() => client.close());
+    const { found } = await client.txn(
+      { success: [rangeBelow(new EtcdKeys(client.url.prefix).store)] },
+      5_000,
+    );
+    await site.kill('n1');
+    await site.settled('r1', 'n1');
+    await client.txn({ success: found.map(({ key, value }) => put(key, value)) }, 5_000);
+    await soon(() => expect(site.logged('etcd_went_back')).toMatchObject([{ by: 'r1' }]));
+    await soon(() => expect(site.logged('record_rebuilt')).not.toEqual([]));
+    await site.settled('r2', 'n1');
   });
 
   it('rebuild the topology from the nodes when all keys are deleted', async () => {

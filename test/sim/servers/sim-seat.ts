@@ -7,7 +7,7 @@ import { FIRST_CONTACT_MS } from '../../../src/common/limits.ts';
 import { Candidacy } from '../../../src/router/seat/candidacy.ts';
 import type { StoreState, TopologyStore } from '../../../src/router/store/topology-store.ts';
 import { call, expected, launch, type Task } from './etcd-caller.ts';
-import type { SeatKey } from './sim-etcd.ts';
+import type { EtcdKeys, SeatKey } from './sim-etcd.ts';
 import { type EtcdSurroundings, TermStore } from './term-store.ts';
 
 /** By what right a router is the controller. */
@@ -42,7 +42,7 @@ export class SimSeat {
   private readonly candidacy = new Candidacy();
   private readonly heardAt = new Map<string, number>();
   private lease = 0;
-  private revision = 0;
+  private head: EtcdKeys['head'] | null = null;
   /** From when a controller run is being opened; its store, from when it is open. */
   private run: { readonly seat: SeatKey; store: TermStore | null } | null = null;
   private lastTerm = 0;
@@ -114,13 +114,13 @@ export class SimSeat {
     const askedAt = process.now();
     yield* this.renew();
     const { lease } = this;
-    const store = this.run?.store;
-    const written = store?.revision ?? 0;
+    const known = [this.head, this.run?.store?.head];
     this.isReading = true;
-    const { revision, seat, listings, head } = yield* call(leaseMs / 3, () => etcd.keys);
+    const { seat, listings, head } = yield* call(leaseMs / 3, () => etcd.keys);
     this.isReading = false;
-    if (revision < this.revision) this.endRun('etcd has gone back');
-    this.revision = revision;
+    if (known.some((each) => each?.storeId === head.storeId && each.revision > head.revision))
+      this.endRun('etcd has gone back');
+    this.head = head;
     this.holder = seat?.router ?? null;
     const step = this.candidacy.observe(process.now(), {
       askedAt,
@@ -133,7 +133,6 @@ export class SimSeat {
     if (step !== 'hold') this.endRun(step === 'resign' ? 'it resigns' : 'it has lost the seat');
     else if (this.mayAct() && head.storeId !== (this.run?.store ?? head).storeId)
       this.endRun('etcd holds another topology');
-    else if (store === this.run?.store && head.revision < written) this.endRun('the topology has gone back');
     else if (this.run === null) launch(etcd, process, this.beginRun(seat!));
     if (step === 'resign') return yield* call(leaseMs / 3, () => etcd.revoke(lease));
     const hears = this.hears();

@@ -28,11 +28,12 @@ interface Job {
 }
 
 export class TermStore {
+  /** As it was read or written last. */
+  head: EtcdKeys['head'];
   private readonly around: EtcdSurroundings;
   private readonly seat: SeatKey;
   private readonly onLost: (why: string) => void;
   private readonly waiting: Job[] = [];
-  private head: EtcdKeys['head'];
   private isBusy = false;
   private lost: RingkeepError | null = null;
 
@@ -50,11 +51,6 @@ export class TermStore {
 
   get storeId(): string {
     return this.head.storeId;
-  }
-
-  /** Of the topology, as it was last read or written. */
-  get revision(): number {
-    return this.head.revision;
   }
 
   read(keys: readonly StoreKey[], done: TopologyCallback<readonly StoreEntry[]>): void {
