@@ -1,5 +1,5 @@
 /** One loss at a time in a cluster of three zones and two routers, with the lease of production: what goes on, and how soon. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { DEFAULT_READ, SINGLE, type WorkloadClient } from './clients/workload.ts';
 import { Cluster, drawShape } from './cluster.ts';
 import type { SimController } from './servers/sim-controller.ts';
@@ -144,6 +144,29 @@ describe.each([1, 2, 4])('with a lease, seed %i', (seed) => {
     const { leader } = scene;
     cluster.stopNode(leader, 'power');
     scene.within(4_000, 'new leaders', () => scene.isLedWithout(leader));
+  });
+
+  it('does not go on by a lease that it has asked etcd to end', () => {
+    const scene = new Scene(seed);
+    const { cluster, etcd, first, second } = scene;
+    const { lease } = etcd.keys.seat!;
+    // The call takes effect only after the reason for it has gone.
+    const revoke = vi.spyOn(etcd, 'revoke').mockImplementation(() => {});
+    scene.cut(
+      [first.id],
+      cluster.nodes.map(({ id }) => id),
+    );
+    scene.within(4_000, 'it resigns', () => revoke.mock.calls.length > 0);
+    cluster.network.heal();
+    scene.cut([first.id], [ETCD]);
+    scene.wait(700);
+    cluster.network.heal();
+    scene.wait(1_000);
+    revoke.mockRestore();
+    scene.cut([first.id], [ETCD]);
+    etcd.revoke(lease);
+    scene.wait(3_000);
+    expect([first.isActive, second.isActive]).toEqual([false, true]);
   });
 
   it('rebuilds what an etcd has forgotten that is restored under a running controller', () => {

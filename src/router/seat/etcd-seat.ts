@@ -178,10 +178,17 @@ export class EtcdSeat {
       this.#endRun('etcd holds another topology now');
     else if (this.#term === 0 && !this.#isMoving) void this.#beginRun(seat!.createRevision);
     if (step !== 'hold' || desk.shell !== null) this.#note(null);
-    if (step === 'resign') return client.revoke(this.#lease, this.#timeoutMs);
+    if (step === 'resign') return this.#resign();
     await this.#list(found);
     if (step === 'claim') await this.#claim();
     if (head?.move !== undefined && head.storeId === this.#options.movedStoreId()) await this.#arrive(head);
+  }
+
+  /** The lease is not used again: without an answer, etcd may still end it at any moment. */
+  #resign(): Promise<void> {
+    const lease = this.#lease;
+    this.#lease = 0;
+    return this.#options.client.revoke(lease, this.#timeoutMs);
   }
 
   async #renew(): Promise<void> {

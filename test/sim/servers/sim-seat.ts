@@ -66,13 +66,8 @@ export class SimSeat {
   /** Gives the lease up, as the last thing that its process does. */
   leave(): void {
     const { etcd, process } = this.around;
-    const { lease } = this;
     this.endRun('it leaves');
-    launch(
-      etcd,
-      process,
-      call(etcd.leaseMs, () => etcd.revoke(lease)),
-    );
+    launch(etcd, process, this.resign());
   }
 
   private hears(): number {
@@ -134,12 +129,19 @@ export class SimSeat {
     else if (this.mayAct() && head.storeId !== (this.run?.store ?? head).storeId)
       this.endRun('etcd holds another topology');
     else if (this.run === null) launch(etcd, process, this.beginRun(seat!));
-    if (step === 'resign') return yield* call(leaseMs / 3, () => etcd.revoke(lease));
+    if (step === 'resign') return yield* this.resign();
     const hears = this.hears();
     if (listings.get(lease) !== hears) yield* call(leaseMs / 3, () => etcd.list(lease, hears));
     if (step !== 'claim') return;
     yield* call(leaseMs / 3, () => etcd.claim(process.id, lease));
     this.looksAgain = true;
+  }
+
+  private *resign(): Task {
+    const { etcd } = this.around;
+    const { lease } = this;
+    this.lease = 0;
+    yield* call(etcd.leaseMs / 3, () => etcd.revoke(lease));
   }
 
   private *renew(): Task {
