@@ -11,6 +11,7 @@ import { createLog, type Log } from '../common/log.ts';
 import { onPulse } from '../common/pulse.ts';
 import type { StoreDamage } from '../common/tables/index.ts';
 import type { Topology } from '../common/topology.ts';
+import { VERSION } from '../common/version.ts';
 import { advertisedLoopback, checkOwnAddresses } from '../wire/dial/index.ts';
 import {
   type ControllerMessage,
@@ -354,6 +355,8 @@ class NodeShell {
     const { core } = this.#runner;
     return {
       ...core.figures(),
+      pid: process.pid,
+      version: VERSION,
       protocol: this.#protocolMax,
       walBytes: this.#directory.opened.wal.bytes(),
       clearing: this.#directory.store.clearing,

@@ -37,6 +37,8 @@ export interface RouterFigures extends OwnFigures {
 export interface OwnFigures {
   readonly id: string;
   readonly pid: number;
+  /** Of the package. */
+  readonly version: string;
   /** The highest protocol version that this process speaks. */
   readonly protocol: number;
   /** Where it has the topology from, as `--topology` says it, and what keeps it from there; empty: nothing. */

@@ -15,6 +15,7 @@ import { createLog, type Log } from '../common/log.ts';
 import { onPulse } from '../common/pulse.ts';
 import { createRandom } from '../common/random.ts';
 import { ACK_DEFAULTS, type NodeRecord, type RouterRecord, type Topology } from '../common/topology.ts';
+import { VERSION } from '../common/version.ts';
 import { grpcConnector, isWildcard, parseAddress } from '../wire/dial/index.ts';
 import {
   describe,
@@ -385,7 +386,7 @@ class Router {
       routers: () => this.#routers(),
       addressTroubles: () => this.#addresses.troubles(),
       own: () => ({
-        ...{ pid: process.pid, id, protocol: protocolMax },
+        ...{ pid: process.pid, id, version: VERSION, protocol: protocolMax },
         ...{ store: formatPlace(this.#seat.place), storeTrouble: this.#storeTrouble() },
         ...{ proxy: this.#proxy.stats(), watchers: this.#watchers.watchers },
       }),
