@@ -215,7 +215,7 @@ describe('status', () => {
     ).toEqual(
       cluster.nodes.map(({ id, address }) => ({ id, address, pid: process.pid, alive: true, reason: '' })),
     );
-    expect(status.nodes.every(({ diskBytes }) => diskBytes > 0)).toBe(true);
+    expect(status.nodes.every(({ diskBytes }) => diskBytes! > 0)).toBe(true);
     expect(status.partitions.map(({ partition }) => partition)).toEqual([...Array(PARTITIONS).keys()]);
     for (const { epoch, leader, voters, established } of status.partitions) {
       expect(epoch).toBeGreaterThan(0);
@@ -223,7 +223,7 @@ describe('status', () => {
       expect(voters).toContain(leader);
       expect([...voters].sort()).toEqual(['n1', 'n2', 'n3']);
     }
-    expect(Math.max(...status.partitions.map(({ commitIndex }) => commitIndex))).toBeGreaterThan(0);
+    expect(Math.max(...status.partitions.map(({ commitIndex }) => commitIndex!))).toBeGreaterThan(0);
   });
 
   it('has what storage costs, as every node says of itself', async () => {

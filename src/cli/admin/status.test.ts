@@ -2,7 +2,8 @@ import { describe, expect, it } from 'vitest';
 import { formatBytes } from '../../common/format.ts';
 import { storageFigures } from '../../node/store/storage-figures.ts';
 import type { ReplicaReport, StatusReply } from '../../wire/protocol/messages.ts';
-import { protocolText, showStatus, storageCells, storageIn } from './status.ts';
+import { routersIn } from './shown-routers.ts';
+import { protocolText, showStatus, statusText, storageCells, storageIn } from './status.ts';
 
 function report(partition: number, replica: string, commitIndex: number): ReplicaReport {
   return {
@@ -70,7 +71,7 @@ describe('showStatus', () => {
     const json = JSON.stringify({ replicas: 1, storage: STORAGE });
     expect(storageIn({ ...own, json })).toEqual(STORAGE);
     expect([storageIn(own), storageIn({ ...own, json: '' }), storageIn(REPLY)]).toEqual([null, null, null]);
-    const { nodes } = showStatus(REPLY, new Map([['n10', STORAGE]]));
+    const { nodes } = showStatus(REPLY, { nodes: new Map([['n10', { ...own, json }]]) });
     expect(nodes.map(({ id, storage }) => [id, storage])).toEqual([
       ['n2', null],
       ['n10', STORAGE],
@@ -98,7 +99,15 @@ describe('showStatus', () => {
       nodes: [],
       partitions: [],
     };
-    expect(empty).toEqual({ ...nothing, acks, addressTroubles: [] });
+    expect(empty).toEqual({
+      ...nothing,
+      acks,
+      addressTroubles: [],
+      routers: [],
+      controller: null,
+      store: null,
+      storeTrouble: '',
+    });
   });
 });
 
@@ -132,6 +141,72 @@ describe('protocols', () => {
     expect(showStatus(REPLY)).toMatchObject({
       protocol: null,
       nodes: [{ protocol: null }, { protocol: null }],
+    });
+  });
+});
+
+describe('routers', () => {
+  const of = (figures: object): StatusReply => ({
+    ...REPLY,
+    json: JSON.stringify({ mode: 'active', waitingFor: '', id: 'r2', pid: 7, protocol: 4, ...figures }),
+  });
+  const record = (id: string, store: string, controller = false) => ({
+    ...{ id, address: `${id}:1`, clientAddress: `${id}:2`, zone: '', pid: 7, controller, store, protocol: 4 },
+  });
+
+  it('are one entry of an earlier build, at the address that was asked, and no table', () => {
+    expect(routersIn(of({}), 'r2:2')).toEqual([
+      { ...record('r2', 'embedded', true), address: 'r2:2', answers: true, version: null, storeTrouble: '' },
+    ]);
+    expect(showStatus(of({}))).toMatchObject({ controller: 'r2', store: 'embedded' });
+    expect(statusText(showStatus(of({})), false)).not.toMatch(/ROUTER|topology|controller/);
+  });
+
+  it('are two where the one that was asked follows an earlier build', () => {
+    expect(routersIn(of({ store: 'ringkeep://old:1', version: '1.0.0' }), 'r2:2')).toMatchObject([
+      { address: 'old:1', controller: true, store: 'embedded', pid: null, answers: false },
+      { id: 'r2', address: 'r2:2', controller: false, version: '1.0.0' },
+    ]);
+  });
+
+  it('are a table with etcd, beside the zones of nodes and after the trouble of one', () => {
+    const routers = [record('r1', 'etcd://e:1', true), record('r2', 'etcd://e:1')];
+    const text = statusText(showStatus(of({ routers, store: 'etcd://e:1', storeTrouble: 'refused' })), false);
+    expect(text).toMatch(/^Router r2 does not reach etcd:\/\/e:1: refused\n/);
+    expect(text).toContain('The topology is in etcd://e:1.');
+    expect(text).toMatch(/^r2 +r2:2 +7 +serves, without etcd$/m);
+    expect(text).toMatch(/^NODE +ADDRESS +ZONE .*\nn2 +n2:1 +a /m);
+  });
+
+  describe('without a controller', () => {
+    const store = 'etcd://e:1';
+    const figures = {
+      routers: [record('r2', store)],
+      store,
+      storeTrouble: 'refused',
+      waitingFor: 'a controller (refused)',
+    };
+    const headless = { ...of(figures), nodes: [], replicas: [] };
+
+    it('say so first, and show as unknown what nobody has told', () => {
+      const status = showStatus(headless);
+      expect(status).toMatchObject({ controller: null, store, storeTrouble: 'refused' });
+      expect([status.nodes[0]?.diskBytes, status.partitions[0]?.commitIndex]).toEqual([null, null]);
+      const text = statusText(status, false);
+      expect(text).toMatch(
+        /^There is no controller: etcd is out of reach \(refused\)\.\nReads and writes go on/,
+      );
+      expect(text).toContain('0 of 2 partitions take writes');
+      expect(text).toMatch(/^n2 .* does not answer$/m);
+      expect(text).not.toContain('0 B');
+    });
+
+    it('take the figures from the nodes', () => {
+      const word = { ...REPLY, json: JSON.stringify({ protocol: 5, version: '1.0.0', pid: 9 }) };
+      const status = showStatus(headless, { nodes: new Map([['n2', word]]) });
+      expect(status.nodes[0]).toMatchObject({ diskBytes: 2_048, protocol: 5, version: '1.0.0', pid: 9 });
+      expect(status.partitions[0]?.commitIndex).toBe(41);
+      expect(statusText(status, false)).toContain('1 of 2 partitions take writes');
     });
   });
 });

@@ -1,5 +1,6 @@
 /**
- * The command `status`: nodes and partitions as the router sees them, as a table or as JSON.
+ * The command `status`: routers, nodes and partitions as the controller sees them, as a table or as JSON. Without a controller the nodes
+ * tell their own figures.
  * The JSON is a contract for scripts (test/e2e/cli.test.ts): fields are added, never renamed or removed. It shows what
  * was last reported; it decides nothing.
  */
@@ -12,8 +13,8 @@ import type { StorageFigures } from '../../node/store/index.ts';
 import type { RouterFigures } from '../../router/index.ts';
 import type { StatusReply } from '../../wire/protocol/index.ts';
 import {
+  atCluster,
   type ClusterOptions,
-  clusterStatus,
   count,
   figuresIn,
   print,
@@ -26,6 +27,18 @@ import { type ShownAcks, showAcks } from './ack.ts';
 import { askMoves } from './moves.ts';
 import { damageIn, damageLines } from './shown-damage.ts';
 import { movesLines, openMoveText, type ShownMoves, showMoves } from './shown-moves.ts';
+import {
+  askRouters,
+  hasManyParts,
+  lacksController,
+  routersIn,
+  routerTable,
+  type ShownControl,
+  type ShownRouter,
+  showControl,
+  storeText,
+  whyNoController,
+} from './shown-routers.ts';
 import { askSalts, saltsTable, showSalts } from './shown-salts.ts';
 
 /** A node is asked for its figures for no longer than this. */
@@ -49,12 +62,16 @@ export interface ShownNode
   extends Pick<NodeRecord, 'id' | 'address' | 'clientAddress' | 'zone' | 'pid' | 'boot'> {
   /** The highest protocol version that it speaks; null if it is not attached, or the router does not say. */
   readonly protocol: number | null;
+  /** Of its package; null if it was not asked, did not answer, or is of an earlier build. */
+  readonly version: string | null;
+  /** Without a controller: as the last one knew. */
   readonly alive: boolean;
   /** It gives its replicas away, or has done so, and gets none. */
   readonly leaving: boolean;
   /** Why it is thought dead; empty while it is alive. */
   readonly reason: string;
-  readonly diskBytes: number;
+  /** Null if there is no controller, and it does not answer. */
+  readonly diskBytes: number | null;
   readonly diskFull: boolean;
   readonly draining: boolean;
   /** Partitions that it leads, and those it votes on. */
@@ -75,14 +92,14 @@ export interface ShownPartition {
   readonly voters: readonly string[];
   readonly previousVoters: readonly string[];
   readonly learners: readonly string[];
-  /** As the leader told last; 0 if it has told nothing yet. */
-  readonly commitIndex: number;
+  /** As the leader told last; 0 if it has told nothing yet; null if there is no controller, and the leader does not tell. */
+  readonly commitIndex: number | null;
   /** Why it is not served; empty while it is, and if the router did not say. */
   readonly reason: string;
 }
 
 /** The output of `status --json`, without damage, moves and salts. */
-export interface ShownStatus {
+export interface ShownStatus extends ShownControl {
   readonly clusterId: string;
   readonly replicationFactor: number;
   /** The highest protocol version that the router speaks; null if it does not say. */
@@ -99,6 +116,23 @@ export interface ShownStatus {
 
 /** What nodes say of their storage, by id. */
 export type StorageByNode = ReadonlyMap<string, StorageFigures>;
+
+/** What processes have answered themselves, beside the one that tells of the cluster. */
+export interface OwnWords {
+  /** By id. */
+  readonly nodes?: ReadonlyMap<string, StatusReply>;
+  readonly routers?: readonly ShownRouter[];
+}
+
+type NodeWords = NonNullable<OwnWords['nodes']>;
+
+/** What a node of any build may have among its figures. */
+export interface NodeFigures {
+  readonly version: string;
+  readonly pid: number;
+  readonly protocol: number;
+  readonly controllerAttached: boolean;
+}
 
 /** Returns the figures of the storage in a node's own status; null in one of a router, or of an older node. */
 export function storageIn(status: StatusReply): StorageFigures | null {
@@ -129,23 +163,27 @@ export function askStorage(nodes: Parameters<typeof askNodes>[0], timeoutMs: num
   return askNodes(nodes, Math.min(timeoutMs, NODE_MS), storageIn);
 }
 
-function showNodes(status: StatusReply, storage: StorageByNode): ShownNode[] {
+function showNodes(status: StatusReply, words: NodeWords): ShownNode[] {
   const { nodes = [], records = [] } = status.topology ?? {};
   const { protocols } = figuresIn<RouterFigures>(status);
+  const isHeadless = lacksController(status);
   // A node that is asked may still remember who was forgotten.
   const members = nodes.filter(({ membership }) => membership !== 'NODE_GONE');
   return members.map(({ id, address, clientAddress, zone, pid, boot, alive, reason, membership }) => {
-    const figures = status.nodes.find((node) => node.id === id);
-    const protocol = protocols?.find(({ node }) => node === id)?.protocol ?? null;
+    const word = words.get(id);
+    const own = word === undefined ? {} : figuresIn<NodeFigures>(word);
+    const figures = (isHeadless ? word : status)?.nodes.find((node) => node.id === id);
+    const protocol = (isHeadless ? own : protocols?.find(({ node }) => node === id))?.protocol ?? null;
     return {
-      ...{ id, address, clientAddress, zone, pid, boot, protocol, alive, reason },
+      ...{ id, address, clientAddress, zone, pid: (isHeadless && own.pid) || pid, boot },
+      ...{ protocol, version: own.version ?? null, alive, reason },
       leaving: membership === 'NODE_LEAVING',
-      diskBytes: figures?.diskBytes ?? 0,
+      diskBytes: figures?.diskBytes ?? (isHeadless ? null : 0),
       diskFull: figures?.diskFull ?? false,
       draining: figures?.draining ?? false,
       leads: records.filter(({ leader }) => leader?.node === id).length,
       votes: records.filter(({ voters }) => voters.some((voter) => voter.node === id)).length,
-      storage: storage.get(id) ?? null,
+      storage: word === undefined ? null : storageIn(word),
     };
   });
 }
@@ -156,9 +194,13 @@ export function unavailableIn(status: StatusReply): ReadonlyMap<number, string> 
   return new Map(unavailable.map(({ partition, reason }) => [partition, reason]));
 }
 
-function showPartitions(status: StatusReply): ShownPartition[] {
+function showPartitions(status: StatusReply, words: NodeWords): ShownPartition[] {
+  const isHeadless = lacksController(status);
   const reasons = unavailableIn(status);
-  const reports = new Map(status.replicas.map((report) => [`${report.partition}/${report.replica}`, report]));
+  const told = isHeadless
+    ? [...words.values()].flatMap(({ replicas }) => replicas.filter(({ state }) => state === 'leader'))
+    : status.replicas;
+  const reports = new Map(told.map((report) => [`${report.partition}/${report.replica}`, report]));
   const nodes = (replicas: PartitionRecord['voters']) => replicas.map(({ node }) => node);
   const records = status.topology?.records ?? [];
   return records.map(({ partition, epoch, leader, established, voters, previousVoters, learners }) => ({
@@ -169,13 +211,14 @@ function showPartitions(status: StatusReply): ShownPartition[] {
     voters: nodes(voters),
     previousVoters: nodes(previousVoters),
     learners: nodes(learners),
-    commitIndex: leader === null ? 0 : (reports.get(`${partition}/${leader.replica}`)?.commitIndex ?? 0),
+    commitIndex: reports.get(`${partition}/${leader?.replica}`)?.commitIndex ?? (isHeadless ? null : 0),
     reason: reasons.get(partition) ?? '',
   }));
 }
 
-/** Returns what is shown of a status, and of what nodes say of their storage. */
-export function showStatus(status: StatusReply, storage: StorageByNode = new Map()): ShownStatus {
+/** Returns what is shown of a status, and of what the processes say themselves. */
+export function showStatus(status: StatusReply, words: OwnWords = {}): ShownStatus {
+  const { nodes = new Map(), routers = routersIn(status) } = words;
   const { clusterId = '', replicationFactor = 0, acks } = status.topology ?? {};
   const { protocol = null, waitingFor = '', addressTroubles = [] } = figuresIn<RouterFigures>(status);
   return {
@@ -184,14 +227,18 @@ export function showStatus(status: StatusReply, storage: StorageByNode = new Map
     protocol,
     waitingFor,
     acks: showAcks(acks),
-    nodes: showNodes(status, storage).sort((a, b) => a.id.localeCompare(b.id, 'en', { numeric: true })),
-    partitions: showPartitions(status).sort((a, b) => a.partition - b.partition),
+    ...showControl(status, routers),
+    nodes: showNodes(status, nodes).sort((a, b) => a.id.localeCompare(b.id, 'en', { numeric: true })),
+    partitions: showPartitions(status, nodes).sort((a, b) => a.partition - b.partition),
     addressTroubles,
   };
 }
 
 function nodeState(node: ShownNode): string {
+  // Only a controller would notice that it is back.
+  if (!node.alive && node.storage !== null) return 'answers, counts as down';
   if (!node.alive) return node.reason === '' ? 'down' : `down: ${node.reason}`;
+  if (node.diskBytes === null) return 'does not answer';
   const states = node.leaving ? [node.votes === 0 ? 'drained' : 'leaving'] : [];
   if (node.draining) states.push('draining');
   if (node.diskFull) states.push('disk full');
@@ -207,28 +254,40 @@ export function storageCells(storage: StorageFigures | null): string[] {
   return [times(writeAmplification), times(spaceAmplification), `${level0Files}`, slow];
 }
 
-const NODE_HEAD = ['NODE', 'ADDRESS', 'PID', 'LEADS', 'VOTES', 'DISK', 'WRITTEN', 'SPACE', 'LEVEL0', 'SLOW'];
+const NODE_HEAD = ['PID', 'LEADS', 'VOTES', 'DISK', 'WRITTEN', 'SPACE', 'LEVEL0', 'SLOW'];
 
 function nodeTable(nodes: readonly ShownNode[]): string {
+  const hasZones = nodes.some(({ zone }) => zone !== '');
   const rows = nodes.map((node) => [
-    ...[node.id, node.address, `${node.pid}`, `${node.leads}`, `${node.votes}`, formatBytes(node.diskBytes)],
+    ...[node.id, node.address, ...(hasZones ? [node.zone || '-'] : [])],
+    ...[`${node.pid}`, `${node.leads}`, `${node.votes}`],
+    node.diskBytes === null ? '-' : formatBytes(node.diskBytes),
     ...storageCells(node.storage),
     nodeState(node),
   ]);
-  return table([[...NODE_HEAD, 'STATE'], ...rows]);
+  return table([['NODE', 'ADDRESS', ...(hasZones ? ['ZONE'] : []), ...NODE_HEAD, 'STATE'], ...rows]);
+}
+
+function takesWrites({ established, commitIndex }: ShownPartition): boolean {
+  return established && commitIndex !== null;
+}
+
+function partitionState({ reason, established, commitIndex }: ShownPartition): string {
+  if (reason !== '' || !established) return reason || 'no leader yet';
+  return commitIndex === null ? 'its leader is away, or has restarted' : 'ok';
 }
 
 function partitionTable(partitions: readonly ShownPartition[]): string {
-  const rows = partitions.map(({ partition, epoch, leader, voters, commitIndex, established, reason }) => [
-    ...[`${partition}`, `${epoch}`, leader ?? '-', voters.join(' '), `${commitIndex}`],
-    reason || (established ? 'ok' : 'no leader yet'),
+  const rows = partitions.map((each) => [
+    ...[`${each.partition}`, `${each.epoch}`, each.leader ?? '-', each.voters.join(' ')],
+    ...[`${each.commitIndex ?? '-'}`, partitionState(each)],
   ]);
   return table([['PARTITION', 'EPOCH', 'LEADER', 'VOTERS', 'COMMIT', 'STATE'], ...rows]);
 }
 
 /** Which protocol versions are spoken: of one process after the other while they differ, as they do during an upgrade. */
-export function protocolText({ protocol, nodes }: Pick<ShownStatus, 'protocol' | 'nodes'>): string {
-  const all = [{ id: 'router', protocol }, ...nodes];
+export function protocolText({ protocol, routers, nodes }: ShownStatus): string {
+  const all = [...(routers.length > 1 ? routers : [{ id: routers[0]?.id ?? 'router', protocol }]), ...nodes];
   const highest = all.map((each) => each.protocol);
   if (protocol !== null && highest.every((each) => each === protocol))
     return `All processes speak protocol ${protocol}.`;
@@ -236,37 +295,73 @@ export function protocolText({ protocol, nodes }: Pick<ShownStatus, 'protocol' |
   return `They speak protocols up to: ${told}.`;
 }
 
-function text(status: ShownStatus, withPartitions: boolean): string {
+/** What is wrong between the routers and the topology, which is told before all else. */
+function controlLines(status: ShownStatus): string[] {
+  const { routers, controller, clusterId, waitingFor } = status;
+  if (controller !== null) {
+    const troubled = routers.filter(({ storeTrouble }) => storeTrouble !== '');
+    return troubled.map(
+      ({ id, store, storeTrouble }) => `Router ${id} does not reach ${store}: ${storeTrouble}`,
+    );
+  }
+  if (waitingFor === '') return [];
+  const effect = 'Reads and writes go on, but nothing fails over and no replica moves.';
+  return [
+    `There is no controller: ${whyNoController(status, waitingFor)}.`,
+    ...(clusterId === '' ? [] : [effect]),
+  ];
+}
+
+/** Returns a status for people. */
+export function statusText(status: ShownStatus, withPartitions: boolean): string {
   const { clusterId, replicationFactor, waitingFor, nodes, partitions, addressTroubles } = status;
-  const waits = waitingFor === '' ? '' : ` It waits for ${waitingFor}.`;
+  const control = controlLines(status);
+  const waits = waitingFor === '' || status.controller === null ? '' : ` It waits for ${waitingFor}.`;
   const troubles = addressTroubles.map(
     ({ node, address, trouble }) =>
       `Node ${node} cannot be reached at the address that it advertises, ${address}: ${trouble}`,
   );
-  if (clusterId === '') return [`The cluster is not formed yet.${waits}`, ...troubles].join('\n');
-  const ready = partitions.filter(({ established }) => established).length;
+  if (clusterId === '') {
+    const state =
+      status.controller === null && control.length > 0
+        ? 'This router knows no cluster yet.'
+        : `The cluster is not formed yet.${waits}`;
+    return [...control, state, ...troubles].join('\n');
+  }
+  const ready = partitions.filter(takesWrites).length;
   const summary = `Cluster ${clusterId}: ${ready} of ${partitions.length} partitions take writes, each on ${replicationFactor} nodes.${waits}`;
-  const shown = withPartitions ? partitions : partitions.filter(({ established }) => !established);
-  const parts = [`${summary}\n${protocolText(status)}`];
-  if (troubles.length > 0) parts.push(troubles.join('\n'));
-  parts.push(nodeTable(nodes));
-  if (shown.length > 0) parts.push(partitionTable(shown));
-  return parts.join('\n\n');
+  const shown = withPartitions ? partitions : partitions.filter((each) => !takesWrites(each));
+  const isMany = hasManyParts(status);
+  const parts = [
+    control.join('\n'),
+    [summary, ...(isMany ? [storeText(status)] : []), protocolText(status)].join('\n'),
+    troubles.join('\n'),
+    isMany ? routerTable(status.routers) : '',
+    nodeTable(nodes),
+    shown.length > 0 ? partitionTable(shown) : '',
+  ];
+  return parts.filter((part) => part !== '').join('\n\n');
 }
 
-async function tellStatus(flags: StatusFlags): Promise<void> {
-  const reply = await clusterStatus(flags);
-  const records = reply.topology?.nodes ?? [];
-  const [storage, reports] = await Promise.all([
-    askStorage(records, flags.timeout),
-    askNodes(records, Math.min(flags.timeout, NODE_MS), damageIn),
+async function tellStatus(asked: StatusFlags): Promise<void> {
+  const [address, reply] = await atCluster(asked, async (at, ms) => [at, await statusAt(at, ms)] as const);
+  // Addresses before this one have had their time.
+  const flags = { ...asked, url: `ringkeep://${address}` };
+  const isHeadless = lacksController(reply);
+  const records = (reply.topology?.nodes ?? []).map((node) => ({ ...node, alive: node.alive || isHeadless }));
+  const [words, routers] = await Promise.all([
+    askNodes(records, Math.min(flags.timeout, NODE_MS), (word) => word),
+    askRouters(routersIn(reply, address), flags.timeout),
   ]);
-  const status = showStatus(reply, storage);
-  const nodes = status.nodes.map((node) => ({ ...node, damage: reports.get(node.id) ?? null }));
+  const status = showStatus(reply, { nodes: words, routers });
+  const nodes = status.nodes.map((node) => {
+    const word = words.get(node.id);
+    return { ...node, damage: word === undefined ? null : damageIn(word) };
+  });
   const damage = nodes.flatMap((node) => damageLines(node.id, node.damage, DAMAGE_LINES_MAX));
-  const [moves, salts] = await Promise.all([movesOf(flags), askSalts(flags)]);
+  const [moves, salts] = await Promise.all([isHeadless ? null : movesOf(flags), askSalts(flags)]);
   if (flags.json) return printJson({ ...status, nodes, moves, salts: showSalts(salts) });
-  const lines = [text(status, flags.partitions)];
+  const lines = [statusText(status, flags.partitions)];
   if (damage.length > 0) lines.push('', ...damage);
   if (salts.length > 0) lines.push('', saltsTable(salts));
   if (moves !== null) lines.push(...movesLines(moves));
@@ -297,7 +392,7 @@ async function explain(flags: StatusFlags, partition: number): Promise<void> {
 
 /** Adds the command `status`. */
 export function addStatusCommand(program: Command): void {
-  withCluster(program.command('status').description('show nodes and partitions'))
+  withCluster(program.command('status').description('show routers, nodes and partitions'))
     .option('--partitions', 'list every partition, not only those without a leader', false)
     .option(
       '--explain <partition>',
