@@ -15,7 +15,9 @@ it('has a row for every command that a file defines', () => {
   const defined = readdirSync(import.meta.dirname, { recursive: true, encoding: 'utf8' })
     .filter((file) => /(?<!\.test)\.ts$/.test(file))
     .flatMap(
-      (file) => readFileSync(join(import.meta.dirname, file), 'utf8').match(/(?<=\.command\(')[\w-]+/g) ?? [],
+      (file) =>
+        readFileSync(join(import.meta.dirname, file), 'utf8').match(/(?<=\bprogram\s*\.command\(')[\w-]+/g) ??
+        [],
     );
   expect(defined).toContain('get');
   expect(defined.filter((name) => !COMMANDS.some(({ names }) => names.includes(name)))).toEqual([]);

@@ -43,6 +43,7 @@ export const COMMANDS: readonly CommandRow[] = [
   quick('drain', async () => (await import('./admin/members.ts')).addDrainCommand),
   quick('forget', async () => (await import('./admin/members.ts')).addForgetCommand),
   quick('topology', async () => (await import('./admin/topology.ts')).addTopologyCommand),
+  quick('upgrade', async () => (await import('./upgrade/command.ts')).addUpgradeCommand),
   quick('hot', async () => (await import('./admin/hot.ts')).addHotCommand),
   quick('salt unsalt', async () => (await import('./admin/salt.ts')).addSaltCommands),
   quick('scrub', async () => (await import('./admin/scrub.ts')).addScrubCommand),

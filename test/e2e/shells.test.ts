@@ -21,6 +21,8 @@ const CASES = {
   'rebalance --automatic of': 'off',
   'ack --url ringkeep://localhost:1 --json q': 'quorum',
   'completion z': 'zsh',
+  'upgrade pl': 'plan',
+  'upgrade plan --sing': '--single-router',
   'import --key id us': 'users 1.jsonl',
   'import x --resume us': 'users 1.jsonl',
   'up --data st': 'status',

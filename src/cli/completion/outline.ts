@@ -43,19 +43,26 @@ function outlineOption({ short, long, description, required, flags, argChoices }
   };
 }
 
+/** A subcommand is completed as an argument, with the options of all. */
+function argumentsOf({ commands, registeredArguments }: Command): Values[] {
+  if (commands.length > 0) return [commands.map((command) => command.name())];
+  return registeredArguments.map((argument) => valuesOf(argument.name(), argument.argChoices));
+}
+
 /** Returns the commands and options that the help of `program` shows. */
 export function outlineOf(program: Command): Outline {
   const help = program.createHelp();
   const names = program.commands.map((command) => command.name());
+  const optionsOf = (command: Command): OptionOutline[] => {
+    const all = [command, ...command.commands].flatMap((each) => help.visibleOptions(each));
+    return [...new Map(all.map((option) => [option.flags, outlineOption(option)])).values()];
+  };
   const commands = help.visibleCommands(program).flatMap((command) =>
     [command.name(), ...command.aliases()].map((name) => ({
       name,
       description: command.description(),
-      options: help.visibleOptions(command).map(outlineOption),
-      args:
-        name === 'help'
-          ? [names]
-          : command.registeredArguments.map((argument) => valuesOf(argument.name(), argument.argChoices)),
+      options: optionsOf(command),
+      args: name === 'help' ? [names] : argumentsOf(command),
     })),
   );
   return { options: help.visibleOptions(program).map(outlineOption), commands };

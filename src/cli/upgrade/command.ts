@@ -1,0 +1,180 @@
+/**
+ * The commands `upgrade plan` and `upgrade check`: they look (survey.ts), judge (plan.ts), wait if they are asked to, and tell. They
+ * restart nothing: how a process is installed and started is known only to who runs it.
+ */
+import { setTimeout as delay } from 'node:timers/promises';
+import { type Command, Option } from 'commander';
+import { RingkeepError } from '../../common/errors.ts';
+import { PROTOCOL_MAX } from '../../common/limits.ts';
+import { VERSION } from '../../common/version.ts';
+import {
+  answerByStatus,
+  type ClusterOptions,
+  count,
+  EXIT,
+  note,
+  print,
+  printResult,
+  type SetStatus,
+  table,
+  withCluster,
+} from '../shared/index.ts';
+import type { Survey, Verdict, Wait } from './obstacles.ts';
+import { type Check, checkStop, type Plan, planUpgrade, type Step, type Target } from './plan.ts';
+import { surveyCluster } from './survey.ts';
+
+interface UpgradeFlags extends ClusterOptions {
+  readonly wait: boolean;
+  readonly waitTimeout?: number;
+  readonly singleRouter: boolean;
+  readonly next?: boolean;
+}
+
+const POLL_MS = 200;
+const DAY_MS = 86_400_000;
+
+const PLAN_HELP = `
+Run it from the new build. It restarts nothing itself. The status is 0 if a process may be restarted now or none is left,
+1 if something is waited for, and 4 after an error. Name all routers in --url: one that is down is listed nowhere else.
+
+Examples:
+  ringkeep upgrade plan
+  ringkeep upgrade plan --wait --next
+  ringkeep upgrade plan --json | jq .waits
+`;
+
+const CHECK_HELP = `
+The status is 0 for yes, 1 for no, and 4 after an error. The answer holds for one process: ask again before the next.
+
+Examples:
+  ringkeep upgrade check n2
+  ringkeep upgrade check n2 --wait && systemctl restart ringkeep-node
+`;
+
+function warningLines({ warnings }: Verdict): string[] {
+  return warnings.map((text) => `warning: ${text}`);
+}
+
+function waitLines({ waits }: Verdict): string[] {
+  return waits.map(({ text }) => `  - ${text}`);
+}
+
+const STATES: Readonly<Record<Step['state'], string>> = {
+  done: 'done',
+  next: 'restart now',
+  pending: 'to do',
+  unknown: 'does not answer',
+  manual: "by etcd's own rules",
+};
+
+function stepTable(steps: readonly Step[]): string {
+  const hasZones = steps.some(({ zone }) => zone !== '');
+  const rows = steps.map(({ kind, id, address, zone, controller, version, state }, at) => [
+    ...[`${at + 1}`, controller ? 'controller' : kind, kind === 'etcd' ? '-' : id, address],
+    ...(hasZones ? [zone || '-'] : []),
+    ...[version ?? (state === 'unknown' || state === 'manual' ? '-' : 'older'), STATES[state]],
+  ]);
+  return table([
+    ['STEP', 'KIND', 'ID', 'ADDRESS', ...(hasZones ? ['ZONE'] : []), 'VERSION', 'STATE'],
+    ...rows,
+  ]);
+}
+
+function endLines(plan: Plan): string[] {
+  const { next, version, steps } = plan;
+  if (next !== null)
+    return [`Restart ${next.id} now with ${version}: SIGTERM, wait for its exit, start it. Then ask again.`];
+  if (plan.state === 'waiting') return ['Restart nothing yet:', ...waitLines(plan)];
+  const etcd =
+    'If etcd is to be upgraded: one member at a time, each once `etcdctl endpoint health` finds all healthy.';
+  return ['Nothing is left to restart.', ...(steps.some(({ kind }) => kind === 'etcd') ? [etcd] : [])];
+}
+
+function planText(plan: Plan): string {
+  const judged = plan.steps.filter(({ kind }) => kind !== 'etcd');
+  const done = judged.filter(({ state }) => state === 'done').length;
+  const parts = [
+    `${done} of ${judged.length} nodes and routers run ${plan.version}, the version of this command.`,
+    stepTable(plan.steps),
+    warningLines(plan).join('\n'),
+    endLines(plan).join('\n'),
+  ];
+  return parts.filter((part) => part !== '').join('\n\n');
+}
+
+function checkText(check: Check): string {
+  const answer = check.mayStop ? `${check.id} may be stopped now.` : `Do not stop ${check.id} yet:`;
+  return [answer, ...waitLines(check), ...warningLines(check)].join('\n');
+}
+
+/** Returns a function that tells on stderr what is waited for, whenever that is something else than before. */
+function waitTeller(json: boolean): (waits: readonly Wait[]) => void {
+  let told: readonly string[] = [];
+  return (waits) => {
+    const texts = waits.map(({ text }) => text);
+    const fresh = texts.filter((text) => !told.includes(text));
+    told = texts;
+    if (!json) for (const text of fresh) note(`waiting: ${text}`);
+    else if (fresh.length > 0) note(JSON.stringify({ event: 'waiting', waits }));
+  };
+}
+
+/** Judges the cluster; with `--wait` until nothing is waited for, also while no router answers. Rejects with RingkeepError. */
+async function judged<T extends Verdict>(
+  flags: UpgradeFlags,
+  judge: (survey: Survey, target: Target) => T,
+): Promise<T> {
+  answerByStatus();
+  const target = { version: VERSION, protocol: PROTOCOL_MAX, singleRouter: flags.singleRouter };
+  const until = performance.now() + (flags.waitTimeout ?? (flags.wait ? Number.POSITIVE_INFINITY : 0));
+  const tell = waitTeller(flags.json);
+  for (;;) {
+    try {
+      const result = judge(await surveyCluster(flags), target);
+      const isInVain = result.waits.some(({ kind }) => kind === 'build');
+      if (result.waits.length === 0 || isInVain || performance.now() >= until) return result;
+      tell(result.waits);
+    } catch (error) {
+      const passes = error instanceof RingkeepError && ['UNAVAILABLE', 'SHUTTING_DOWN'].includes(error.code);
+      if (!passes || performance.now() >= until) throw error;
+      tell([{ kind: 'router', text: `no router answers at ${flags.url}` }]);
+    }
+    await delay(POLL_MS);
+  }
+}
+
+function withWaiting(command: Command): Command {
+  return withCluster(command)
+    .option('--wait', 'return only when nothing is waited for, and tell meanwhile what is', false)
+    .option('--wait-timeout <ms>', 'the same, but for no longer than this', count(1, DAY_MS))
+    .option('--single-router', 'do not wait for a second router: accept the pause without one', false);
+}
+
+/** Adds the command `upgrade`. */
+export function addUpgradeCommand(program: Command, done: SetStatus): void {
+  const upgrade = program
+    .command('upgrade')
+    .description('say which process may be restarted, and what is waited for');
+  const next = new Option('--next', 'print only the id of the process to restart now, or nothing').conflicts(
+    'json',
+  );
+  withWaiting(upgrade.command('plan').description('list the steps of a rolling upgrade to this build'))
+    .addOption(next)
+    .addHelpText('after', PLAN_HELP)
+    .action(async (flags: UpgradeFlags) => {
+      const plan = await judged(flags, planUpgrade);
+      done(plan.state === 'waiting' ? EXIT.FAILED : EXIT.OK);
+      if (!flags.next) return printResult(flags, plan, planText(plan));
+      for (const line of [...warningLines(plan), ...plan.waits.map(({ text }) => `waiting: ${text}`)])
+        note(line);
+      if (plan.next !== null) await print(plan.next.id);
+    });
+  withWaiting(upgrade.command('check').description('say whether one node or router may be stopped now'))
+    .argument('<id>', 'as `ringkeep status` names it')
+    .addHelpText('after', CHECK_HELP)
+    .action(async (id: string, flags: UpgradeFlags) => {
+      const check = await judged(flags, (survey, target) => checkStop(survey, id, target));
+      done(check.mayStop ? EXIT.OK : EXIT.FAILED);
+      await printResult(flags, check, checkText(check));
+    });
+}

@@ -1,0 +1,331 @@
+import { describe, expect, it } from 'vitest';
+import type { NodeRecord, PartitionRecord, Topology } from '../../common/topology.ts';
+import type { ReplicaReport } from '../../wire/protocol/index.ts';
+import type { ShownRouter } from '../admin/shown-routers.ts';
+import type { NodeWord, Survey } from './obstacles.ts';
+import { checkStop, planUpgrade, type Target } from './plan.ts';
+
+const NEW = '0.10.0';
+const TARGET: Target = { version: NEW, protocol: 5, singleRouter: false };
+const ETCD = 'etcd://e1:2379,e2:2379/prefix';
+const COMMIT = 40;
+
+function router(id: string, more: Partial<ShownRouter> = {}): ShownRouter {
+  const own = { answers: true, version: null, storeTrouble: '', protocol: 5, pid: 1 };
+  return {
+    id,
+    address: `${id}:1`,
+    clientAddress: `${id}:2`,
+    zone: '',
+    controller: false,
+    store: ETCD,
+    ...own,
+    ...more,
+  };
+}
+
+const TWO = [router('r1', { controller: true }), router('r2')];
+
+function report({ partition, voters, leader }: PartitionRecord, replica: string): ReplicaReport {
+  const leads = leader?.replica === replica;
+  return {
+    ...{ partition, replica, state: leads ? 'leader' : 'follower', promiseEpoch: 2, reservationId: 'r' },
+    ...{ configuration: 1, voters, previousVoters: [], lastEpoch: 2, lastIndex: COMMIT, commitIndex: COMMIT },
+    ...{ appliedIndex: COMMIT, ledEpoch: leads ? 2 : 0, established: leads, paused: false },
+    ...{ levelTarget: '', levelLearners: [], durableEpoch: 2 },
+  };
+}
+
+/** A whole cluster of an earlier build. Each of `sets` is the voters of a partition, of which the first leads. */
+function cluster(sets = ['n1 n2 n3', 'n2 n3 n1'], zones: Record<string, string> = {}): Survey {
+  const records = sets.map((set, partition): PartitionRecord => {
+    const voters = set.split(' ').map((node) => ({ id: `${node}.${partition}`, node }));
+    const leader = { replica: voters[0]!.id, node: voters[0]!.node, boot: 1 };
+    const rest = {
+      revision: 1,
+      epoch: 2,
+      reservationId: 'r',
+      configuration: 1,
+      led: true,
+      established: true,
+    };
+    return { partition, voters, leader, previousVoters: [], learners: [], ...rest };
+  });
+  const ids = [...new Set([...sets.join(' ').split(' '), ...Object.keys(zones)])];
+  const nodes = ids.map(
+    (id): NodeRecord => ({
+      ...{
+        id,
+        incarnation: id,
+        boot: 1,
+        address: `${id}:1`,
+        clientAddress: `${id}:2`,
+        zone: zones[id] ?? '',
+      },
+      ...{ alive: true, reason: '', pid: 1, run: id, formerRuns: [] },
+    }),
+  );
+  const word = (id: string): NodeWord => ({
+    ...{ id, version: null, protocol: 5, controllerAttached: true, draining: false, diskFull: false },
+    replicas: records.flatMap((record) =>
+      record.voters.filter(({ node }) => node === id).map((voter) => report(record, voter.id)),
+    ),
+  });
+  return {
+    topology: {
+      clusterId: 'c',
+      revision: 1,
+      partitions: sets.length,
+      replicationFactor: 3,
+      full: true,
+      nodes,
+      records,
+    },
+    ...{ noController: null, waitingFor: '', silent: [], unavailable: new Map(), moves: 0 },
+    routers: [router('router', { controller: true, store: 'embedded' })],
+    nodes: new Map(ids.map((id) => [id, word(id)])),
+    committed: new Map(sets.map((_, partition) => [partition, COMMIT])),
+  };
+}
+
+type Change = (survey: Survey) => Survey;
+const set =
+  (fields: Partial<Survey>): Change =>
+  (survey) => ({ ...survey, ...fields });
+const inTopology =
+  (change: (topology: Topology) => Partial<Topology>): Change =>
+  (survey) => ({
+    ...survey,
+    topology: { ...survey.topology!, ...change(survey.topology!) },
+  });
+const firstRecord = (fields: Partial<PartitionRecord>) =>
+  inTopology(({ records }) => ({ records: records.with(0, { ...records[0]!, ...fields }) }));
+const says =
+  (id: string, fields: Partial<NodeWord>): Change =>
+  (survey) => ({
+    ...survey,
+    nodes: new Map(survey.nodes).set(id, { ...survey.nodes.get(id)!, ...fields }),
+  });
+const reports =
+  (id: string, fields: Partial<ReplicaReport>): Change =>
+  (survey) => {
+    const { replicas } = survey.nodes.get(id)!;
+    return says(id, { replicas: replicas.with(0, { ...replicas[0]!, ...fields }) })(survey);
+  };
+const silent =
+  (id: string): Change =>
+  (survey) => ({
+    ...survey,
+    nodes: new Map([...survey.nodes].filter(([other]) => other !== id)),
+  });
+const dead = (id: string) =>
+  inTopology(({ nodes }) => ({
+    nodes: nodes.map((node) => (node.id === id ? { ...node, alive: false, reason: 'silent' } : node)),
+  }));
+const down =
+  (id: string): Change =>
+  (survey) =>
+    dead(id)(silent(id)(survey));
+
+function upgraded(survey: Survey, ...ids: string[]): Survey {
+  const routers = survey.routers.map((each) => (ids.includes(each.id) ? { ...each, version: NEW } : each));
+  const nodes = ids.filter((id) => survey.nodes.has(id));
+  return nodes.reduce<Survey>((all, id) => says(id, { version: NEW })(all), { ...survey, routers });
+}
+
+const texts = ({ waits }: { waits: readonly { text: string }[] }) => waits.map(({ text }) => text);
+
+describe('the order', () => {
+  it('is nodes zone by zone, routers that stand by, the controller, and then etcd', () => {
+    let survey = set({ routers: TWO })(
+      cluster(['n1 n2 n3', 'n10 n1 n3'], { n1: 'b', n2: 'a', n3: 'c', n10: 'a' }),
+    );
+    const taken: string[] = [];
+    for (let plan = planUpgrade(survey, TARGET); plan.next !== null; plan = planUpgrade(survey, TARGET)) {
+      expect(plan.state).toBe('ready');
+      expect(plan.steps.filter(({ state }) => state === 'next')).toEqual([plan.next]);
+      taken.push(plan.next.id);
+      survey = upgraded(survey, plan.next.id);
+    }
+    expect(taken).toEqual(['n2', 'n10', 'n1', 'n3', 'r2', 'r1']);
+    const { state, steps, warnings } = planUpgrade(survey, TARGET);
+    expect({ state, warnings }).toEqual({ state: 'complete', warnings: [] });
+    expect(steps.slice(5).map(({ id, state }) => `${id} ${state}`)).toEqual([
+      'r1 done',
+      'e1:2379 manual',
+      'e2:2379 manual',
+    ]);
+  });
+
+  it('takes an earlier version for one to replace, and refuses to plan for a later one', () => {
+    expect(planUpgrade(says('n1', { version: '0.9.0' })(cluster()), TARGET).next?.id).toBe('n1');
+    expect(planUpgrade(says('n1', { version: '0.10.0-rc.1' })(cluster()), TARGET).next?.id).toBe('n1');
+    expect(planUpgrade(says('n2', { version: '0.11.0' })(cluster()), TARGET).waits).toMatchObject([
+      { kind: 'build' },
+    ]);
+  });
+
+  it('is not complete before the last process is back', () => {
+    const all = upgraded(cluster(), 'n1', 'n2', 'n3', 'router');
+    expect(planUpgrade(all, TARGET).state).toBe('complete');
+    for (const change of [down('n3'), set({ silent: ['r2:2'] })])
+      expect(planUpgrade(change(all), TARGET).state).toBe('waiting');
+  });
+
+  it('leaves out a node that is away without replicas, and one that was forgotten', () => {
+    const survey = down('n0')(cluster(undefined, { n0: '' }));
+    expect(planUpgrade(survey, TARGET)).toMatchObject({
+      next: { id: 'n1' },
+      warnings: expect.arrayContaining([expect.stringMatching(/^n0 is away and has no replicas/)]),
+    });
+    const forget = inTopology(({ nodes }) => ({
+      nodes: nodes.with(3, { ...nodes[3]!, membership: 'NODE_GONE' }),
+    }));
+    expect(planUpgrade(forget(survey), TARGET).steps.map(({ id }) => id)).toEqual([
+      'n1',
+      'n2',
+      'n3',
+      'router',
+    ]);
+  });
+});
+
+describe('what is waited for', () => {
+  const quorum = (partitions: string) => `without n1, ${partitions} would have no quorum`;
+  const both = quorum('partitions 0, 1');
+  const behind = ['n3 has not caught up in partition 0', quorum('partition 0')];
+  const unled = 'no established leader for partition 0';
+  it.each<[string, Change, string[]]>([
+    ['a node that is down', down('n3'), ['n3 is down (silent)', both]],
+    ['a node that counts as alive, and is silent', silent('n3'), ['n3 does not answer at n3:2', both]],
+    ['a node that is back, and counts as dead', dead('n3'), ['n3 is not attached to the controller', both]],
+    [
+      'a node that is back before it was missed',
+      says('n3', { controllerAttached: false }),
+      ['n3 is not attached to the controller', both],
+    ],
+    ['a node that stops', says('n3', { draining: true }), ['n3 is stopping', both]],
+    ['a full disk', says('n3', { diskFull: true }), ['n3 has a full disk', both]],
+    ['a follower that lacks one entry', reports('n3', { commitIndex: COMMIT - 1 }), behind],
+    ['a damaged replica', reports('n3', { state: 'damaged' }), behind],
+    ['a node that has lost its replica', reports('n3', { replica: 'another' }), behind],
+    ['a leader that is not established', firstRecord({ established: false }), [unled]],
+    ['a leader that has restarted', reports('n1', { ledEpoch: 0 }), [unled]],
+    ['a leader that hands over', reports('n1', { paused: true }), [unled]],
+    [
+      'a failover',
+      (survey) => set({ unavailable: new Map([[0, 'sealing']]) })(firstRecord({ leader: null })(survey)),
+      [`${unled}: sealing`],
+    ],
+    ['moves', set({ moves: 3 }), [expect.stringMatching(/being moved, 3 to go/)]],
+    ['moves that are not known', set({ moves: null }), [expect.stringMatching(/does not tell/)]],
+    [
+      'a learner',
+      firstRecord({ learners: [{ id: 'x', node: 'n4' }] }),
+      ['voters are being replaced in partition 0'],
+    ],
+    [
+      'a controller',
+      (survey) => set({ noController: 'why' })(down('n3')(survey)),
+      ['there is no controller: why'],
+    ],
+    ['the formation', set({ topology: null, waitingFor: 'nodes' }), ['the controller waits for nodes']],
+  ])('%s', (_, change, expected) => {
+    const survey = change(cluster());
+    const plan = planUpgrade(survey, TARGET);
+    expect([plan.state, plan.next, texts(plan)]).toEqual(['waiting', null, expected]);
+    const check = checkStop(survey, 'n1', TARGET);
+    expect([check.mayStop, texts(check)]).toEqual([false, expected]);
+  });
+
+  it('names eight partitions, and counts the rest', () => {
+    const survey = down('n3')(cluster(Array(10).fill('n1 n2 n3')));
+    expect(texts(planUpgrade(survey, TARGET))).toContain(
+      quorum('partitions 0, 1, 2, 3, 4, 5, 6, 7 and 2 more'),
+    );
+  });
+});
+
+describe('one named node', () => {
+  it('may stop while its quorums hold, where the plan waits for the whole', () => {
+    const survey = down('n5')(cluster(['n1 n2 n3 n4 n5']));
+    expect(checkStop(survey, 'n2', TARGET).mayStop).toBe(true);
+    expect(texts(planUpgrade(survey, TARGET))).toEqual(['n5 is down (silent)']);
+    expect(checkStop(down('n4')(survey), 'n2', TARGET).mayStop).toBe(false);
+  });
+
+  it('may stop if it is down, or the one that is behind', () => {
+    expect(checkStop(down('n1')(down('n2')(cluster())), 'n1', TARGET).mayStop).toBe(true);
+    expect(checkStop(reports('n3', { commitIndex: 0 })(cluster()), 'n3', TARGET).mayStop).toBe(true);
+  });
+
+  it('has to exist', () => {
+    expect(() => checkStop(cluster(), 'n9', TARGET)).toThrow('there are n1, n2, n3, router');
+  });
+});
+
+describe('routers', () => {
+  const withRouters = (routers: ShownRouter[], more: Partial<Survey> = {}) =>
+    upgraded(set({ routers, ...more })(cluster()), 'n1', 'n2', 'n3');
+  const none = 'no other router can take over from r1';
+
+  it.each<[Partial<ShownRouter>, string[]]>([
+    [{}, []],
+    [{ answers: false }, ['r2 does not answer at r2:2', none]],
+    [{ storeTrouble: 'refused' }, [`r2 does not reach ${ETCD}: refused`, none]],
+    [{ store: 'ringkeep://r1:1' }, [none]],
+  ])('the controller needs another one that can take over: %o', (fields, expected) => {
+    expect(texts(checkStop(withRouters([TWO[0]!, router('r2', fields)]), 'r1', TARGET))).toEqual(expected);
+  });
+
+  it('waits for a second one wherever there is a sign of it, unless it is told not to', () => {
+    const embedded = [router('r1', { controller: true, store: 'embedded' })];
+    const told = inTopology(() => ({ routers: [{ ...embedded[0]!, pid: 1, protocol: 5 }] }));
+    const signs = [
+      withRouters([TWO[0]!]),
+      told(withRouters(embedded)),
+      withRouters(embedded, { silent: ['r2:2'] }),
+    ];
+    for (const survey of signs) {
+      expect(texts(checkStop(survey, 'r1', TARGET)).at(-1)).toMatch(/^no other router .*--single-router$/);
+      expect(checkStop(survey, 'r1', { ...TARGET, singleRouter: true })).toMatchObject({
+        mayStop: true,
+        warnings: [expect.stringContaining('the only router')],
+      });
+    }
+  });
+
+  it('lets one that stands by go during a failover, and not the controller', () => {
+    const survey = firstRecord({ established: false })(withRouters(TWO));
+    expect(['r2', 'r1'].map((id) => checkStop(survey, id, TARGET).mayStop)).toEqual([true, false]);
+  });
+});
+
+describe('warnings', () => {
+  const follower = router('r2', { store: 'ringkeep://r1:1' });
+  const two = set({ routers: TWO });
+  it.each<[Survey, RegExp]>([
+    [upgraded(cluster(['n1', 'n2']), 'router'), /factor 1, .* not served/],
+    [upgraded(cluster(['n1 n2']), 'router'), /factor 2, .* no quorum/],
+    [cluster(), /^router is the only router: .* clients wait/],
+    [
+      set({ routers: [{ ...TWO[0]!, store: 'embedded' }, follower] })(cluster()),
+      /^r1 has the embedded store/,
+    ],
+    [upgraded(two(cluster()), 'n2'), /their --router names: n1, n3$/],
+    [says('n3', { protocol: 4 })(upgraded(cluster(), 'n3', 'router')), /^n3 is held at protocol 4/],
+    [
+      upgraded(inTopology(() => ({ acks: { cluster: 'ACK_ALL', keyspaces: [] } }))(cluster()), 'router'),
+      /ACK_NOT_REACHED/,
+    ],
+  ])('do not hold the plan up: %#', (survey, warning) => {
+    expect(planUpgrade(survey, TARGET)).toMatchObject({
+      state: 'ready',
+      warnings: [expect.stringMatching(warning)],
+    });
+  });
+
+  it('do not let both of two voters go', () => {
+    expect(checkStop(down('n2')(cluster(['n1 n2'])), 'n1', TARGET).mayStop).toBe(false);
+  });
+});

@@ -1,0 +1,117 @@
+/**
+ * The look at a running cluster by which an upgrade is planned: asks routers and nodes, of any build, and decides nothing.
+ * Nodes are asked twice. Under load no follower is ever level with its leader, so it is held against what was committed a moment ago.
+ */
+import { setTimeout as delay } from 'node:timers/promises';
+import { RingkeepError } from '../../common/errors.ts';
+import type { Topology } from '../../common/topology.ts';
+import type { RouterFigures } from '../../router/index.ts';
+import { formatAddress, parseClusterUrl } from '../../wire/dial/index.ts';
+import type { StatusReply } from '../../wire/protocol/index.ts';
+import { askMoves } from '../admin/moves.ts';
+import {
+  askRouters,
+  isOfRouter,
+  lacksController,
+  ROUTER_MS,
+  routersIn,
+  showControl,
+  whyNoController,
+} from '../admin/shown-routers.ts';
+import { askNodes, type NodeFigures, unavailableIn } from '../admin/status.ts';
+import { type ClusterOptions, figuresIn, invalid, statusAt, unreachable } from '../shared/index.ts';
+import type { NodeWord, Survey } from './obstacles.ts';
+
+/** Between the two looks at the nodes: a follower that needs longer for an entry has not caught up. */
+const CATCH_UP_MS = 500;
+
+/** What the addresses of the URL have answered. */
+interface Answers {
+  /** Of a router that knows a controller, if one does. */
+  readonly best: { readonly address: string; readonly status: StatusReply };
+  readonly routers: readonly Answers['best'][];
+  readonly silent: readonly string[];
+}
+
+async function askUrl(url: string, timeoutMs: number): Promise<Answers> {
+  const addresses = parseClusterUrl(url).map(formatAddress);
+  const answers = await Promise.all(
+    addresses.map((address) => statusAt(address, timeoutMs).catch((error: RingkeepError) => error)),
+  );
+  const routers = answers.flatMap((status, at) =>
+    status instanceof Error || !isOfRouter(status) ? [] : { address: addresses[at]!, status },
+  );
+  const best = routers.find(({ status }) => !lacksController(status)) ?? routers[0];
+  const silent = addresses.filter((_, at) => answers[at] instanceof Error);
+  if (best !== undefined) return { best, routers, silent };
+  const failure = answers.find((answer) => answer instanceof Error);
+  throw failure === undefined
+    ? invalid(`${url} names only nodes: name the routers`)
+    : unreachable(url, failure);
+}
+
+function wordOf(status: StatusReply): NodeWord {
+  const { version = null, protocol = null, controllerAttached = true } = figuresIn<NodeFigures>(status);
+  const { id = '', draining = false, diskFull = false } = status.nodes[0] ?? {};
+  return { id, version, protocol, controllerAttached, draining, diskFull, replicas: status.replicas };
+}
+
+/** Also those that count as down, which may be back. An answer of another node at the address is none. */
+async function askAllNodes(topology: Topology | null, timeoutMs: number): Promise<Map<string, NodeWord>> {
+  const all = (topology?.nodes ?? []).map((node) => ({ ...node, alive: true }));
+  return new Map([...(await askNodes(all, timeoutMs, wordOf))].filter(([id, word]) => word.id === id));
+}
+
+/** Returns how many moves of a plan that runs are not done; null: the controller does not say. */
+async function openMoves(flags: ClusterOptions): Promise<number | null> {
+  try {
+    const { state, moves } = await askMoves(flags, { order: 'MOVES_TELL' });
+    return state === 'running' || state === 'aborting'
+      ? moves.filter((move) => move.state !== 'done').length
+      : 0;
+  } catch (error) {
+    if (!(error instanceof RingkeepError)) throw error;
+    return error.code === 'VERSION_MISMATCH' ? 0 : null;
+  }
+}
+
+/** Rejects with RingkeepError UNAVAILABLE if no router of the URL answers, INVALID_ARGUMENT if it names none. */
+export async function surveyCluster(flags: ClusterOptions): Promise<Survey> {
+  const timeoutMs = Math.min(flags.timeout, ROUTER_MS);
+  const committed = new Map<number, number>();
+  const earlier = await askAllNodes((await askUrl(flags.url, timeoutMs)).best.status.topology, timeoutMs);
+  for (const { partition, commitIndex } of [...earlier.values()].flatMap(({ replicas }) => replicas))
+    committed.set(partition, Math.max(commitIndex, committed.get(partition) ?? 0));
+  await delay(CATCH_UP_MS);
+
+  const { best, routers: answered, silent } = await askUrl(flags.url, timeoutMs);
+  const { status, address } = best;
+  const listed = routersIn(status, address);
+  const own = answered.flatMap((each) =>
+    routersIn(each.status, each.address).filter(({ answers }) => answers),
+  );
+  const known = listed.map((router) => {
+    const word = own.find(({ id }) => id === router.id);
+    return word === undefined ? router : { ...word, controller: router.controller };
+  });
+  const isHeadless = lacksController(status);
+  const [nodes, routers, moves] = await Promise.all([
+    askAllNodes(status.topology, timeoutMs),
+    askRouters(known, timeoutMs),
+    isHeadless ? 0 : openMoves({ ...flags, url: `ringkeep://${address}` }),
+  ]);
+  // A router that has just started answers before the controller lists it; a controller of an earlier build lists none.
+  const unlisted = own.filter(({ id }) => !routers.some((router) => router.id === id));
+  const { waitingFor = '' } = figuresIn<RouterFigures>(status);
+  return {
+    topology: status.topology,
+    noController: isHeadless ? whyNoController(showControl(status, routers), waitingFor) : null,
+    waitingFor,
+    routers: [...routers, ...unlisted.map((router) => ({ ...router, controller: false }))],
+    silent: silent.filter((at) => !routers.some(({ clientAddress }) => clientAddress === at)),
+    nodes,
+    committed,
+    unavailable: unavailableIn(status),
+    moves,
+  };
+}
