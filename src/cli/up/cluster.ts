@@ -1,5 +1,5 @@
 /**
- * A cluster of child processes on this machine: one router and the nodes. Starts them in order, waits until the
+ * A cluster of child processes on this machine: the routers and the nodes. Starts them in order, waits until the
  * cluster takes writes, and ends them all within STOP_MS_MAX. A new cluster needs all its nodes; one that exists needs a leader
  * for every partition, and the other nodes are started again and again.
  * INVARIANT: when `stop` has resolved, no process of it is left.
@@ -9,17 +9,19 @@ import type { Ack } from '../../client/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import type { LogLevel } from '../../common/log.ts';
 import type { Topology } from '../../common/topology.ts';
+import type { RouterFigures } from '../../router/index.ts';
 import { describe } from '../../wire/protocol/index.ts';
 import { unavailableIn } from '../admin/status.ts';
-import { asError, statusAt } from '../shared/index.ts';
+import { asError, figuresIn, statusAt } from '../shared/index.ts';
 import type { ReadyLine } from './child.ts';
-import type { Layout } from './layout.ts';
+import { requireEmptyEtcd } from './empty-etcd.ts';
+import { type Layout, urlOf } from './layout.ts';
 import { commandFor } from './place.ts';
-import { attachedBoots, lacksQuorum, whatIsMissing } from './readiness.ts';
+import { attachedBoots, lacksQuorum, routersAwaited, whatIsMissing } from './readiness.ts';
 import { ANY_ADDRESS, type ProcessReporter, Supervised } from './supervised.ts';
 
 export interface ClusterFlags {
-  /** Port of the router; 0 takes a free one. */
+  /** Port of the first router; 0 takes a free one. */
   readonly port: number;
   readonly logLevel: LogLevel | undefined;
   /** Time until the cluster must take writes, in ms. */
@@ -52,6 +54,8 @@ interface Look {
   readonly missing: string | null;
   /** Nodes that are not attached. */
   readonly away: readonly Supervised[];
+  /** What the routers wait for among themselves. */
+  readonly awaited?: string | null;
 }
 
 /** Between two looks while processes start, which need the processors, and once all of them run. */
@@ -82,13 +86,12 @@ async function stopAll(processes: readonly Supervised[], graceMs: number, killMs
 export class Cluster {
   readonly #layout: Layout;
   readonly #flags: ClusterFlags;
-  readonly #router: Supervised;
+  readonly #routers: readonly Supervised[];
   readonly #reporter: ProcessReporter;
   #nodes: Supervised[] = [];
   #stopping: Promise<void> | null = null;
   #scaling: NodeJS.Timeout | undefined;
   #started = false;
-  #url = '';
   /** What the start waits for, for people. */
   waitsFor = 'the router';
 
@@ -96,30 +99,49 @@ export class Cluster {
     this.#layout = layout;
     this.#flags = flags;
     this.#reporter = reporter;
-    this.#router = this.#newRouter();
+    this.#routers = layout.routers.names.map((name) => this.#newRouter(name));
   }
 
   /** Starts everything; resolves when the cluster takes writes. Rejects with what prevents it; then call `stop`. */
   async start(): Promise<ReadyCluster> {
-    const router = await this.#router.start();
-    this.#url = `ringkeep://${router.address}`;
+    await this.#startRouters();
     if (this.#stopping !== null) throw new RingkeepError('SHUTTING_DOWN', 'stopped while starting');
-    this.#layout.save({ ...this.#layout.addresses, router: router.address }, true);
-    this.#nodes = this.#layout.nodeNames().map((name) => this.#newNode(name, '--router', router.address));
+    this.#layout.save({ ...this.#layout.addresses, ...this.#addresses() }, true);
+    this.#nodes = this.#layout.nodeNames().map((name) => this.#newNode(name, '--router'));
     const { topology, away } = await this.#startNodes();
     this.#started = true;
     this.#layout.save(this.#addresses(), true);
     this.#watch();
     return {
-      url: this.#url,
+      url: this.#url(),
       clusterId: topology?.clusterId ?? '',
       nodes: this.#nodes.filter((node) => !away.includes(node)).map((node) => this.#shown(node)),
       absent: away.map(({ spec, failure }) => ({
         id: spec.name,
         reason: failure?.message ?? `it has not attached yet; see ${spec.logPath}`,
       })),
-      routers: [this.#shown(this.#router)],
+      routers: this.#routers.map((router) => this.#shown(router)),
     };
+  }
+
+  #url(): string {
+    return urlOf(this.#routers.map(({ address }) => address));
+  }
+
+  /** The one with the embedded store comes first: the others are told its address. */
+  async #startRouters(): Promise<void> {
+    const keeper = this.#layout.routers.keeper();
+    const first = this.#router('router' in keeper ? keeper.router : 'router');
+    await first.start();
+    if ('url' in keeper && this.#layout.isBlank()) {
+      this.waitsFor = keeper.url;
+      await requireEmptyEtcd(first.address, keeper.url, () => this.#stopping !== null);
+    }
+    await Promise.all(this.#routers.filter((router) => router !== first).map((router) => router.start()));
+  }
+
+  #router(name: string): Supervised {
+    return this.#routers.find(({ spec }) => spec.name === name)!;
   }
 
   async #startNodes(): Promise<Look> {
@@ -162,7 +184,7 @@ export class Cluster {
         return;
       }
     }
-    const more = names.slice(shape.nodes).map((name) => this.#newNode(name, '--join', this.#url));
+    const more = names.slice(shape.nodes).map((name) => this.#newNode(name, '--join'));
     const fewer = this.#nodes.filter(({ spec }) => !names.includes(spec.name));
     this.#nodes = [...this.#nodes.filter((node) => !fewer.includes(node)), ...more];
     await stopAll(fewer, NODE_GRACE_MS, NODES_STOP_MS);
@@ -186,43 +208,51 @@ export class Cluster {
 
   /** Ends all processes at once. */
   kill(): void {
-    for (const process of [...this.#nodes, this.#router]) process.kill();
+    for (const process of [...this.#nodes, ...this.#routers]) process.kill();
   }
 
   /** Ends a process at once, and starts it again. */
   restart(name: string): void {
-    [...this.#nodes, this.#router].find(({ spec }) => spec.name === name)?.restart();
+    [...this.#nodes, ...this.#routers].find(({ spec }) => spec.name === name)?.restart();
   }
 
   async #end(): Promise<void> {
     clearTimeout(this.#scaling);
-    // A signal to the whole process group may end it before its turn.
-    this.#router.leave();
+    // A signal to the whole process group may end them before their turn.
+    for (const router of this.#routers) router.leave();
     await stopAll(this.#nodes, NODE_GRACE_MS, NODES_STOP_MS);
-    await stopAll([this.#router], ROUTER_GRACE_MS, ROUTER_STOP_MS);
+    await stopAll(this.#routers, ROUTER_GRACE_MS, ROUTER_STOP_MS);
   }
 
-  #newRouter(): Supervised {
+  #newRouter(name: string): Supervised {
     const { nodes, partitions, replicationFactor } = this.#layout.shape;
     const { port, ack } = this.#flags;
     const shape = ['--initial-nodes', `${nodes}`, '--partitions', `${partitions}`];
     const writes = ['--replication-factor', `${replicationFactor}`, ...(ack ? ['--ack', ack] : [])];
-    return this.#supervise('router', `127.0.0.1:${port}`, ['router'], [...shape, ...writes]);
+    const listen = name === 'router' ? `127.0.0.1:${port}` : (this.#layout.addresses[name] ?? ANY_ADDRESS);
+    return this.#supervise(name, listen, 'router', () => [...shape, ...writes, ...this.#topologyFlags(name)]);
   }
 
-  #newNode(name: string, how: '--router' | '--join', router: string): Supervised {
+  /** Made at every start of a router: the topology may have been moved since the last one. */
+  #topologyFlags(name: string): string[] {
+    const keeper = this.#layout.routers.keeper();
+    if ('url' in keeper) return ['--topology', keeper.url];
+    return keeper.router === name ? [] : ['--topology', urlOf([this.#router(keeper.router).address])];
+  }
+
+  #newNode(name: string, how: '--router' | '--join'): Supervised {
     const listen = this.#layout.addresses[name] ?? ANY_ADDRESS;
     const { nodeArgs = [] } = this.#flags;
-    return this.#supervise(name, listen, ['node', '--id', name], [how, router, ...nodeArgs]);
+    return this.#supervise(name, listen, 'node', () => [how, this.#url(), ...nodeArgs]);
   }
 
-  #supervise(name: string, listen: string, command: string[], options: string[]): Supervised {
+  #supervise(name: string, listen: string, command: string, options: () => string[]): Supervised {
     const { logLevel } = this.#flags;
     const dataDirectory = this.#layout.dataOf(name);
     const args = (address: string) => [
-      ...command,
+      ...[command, '--id', name],
       ...['--data', dataDirectory, '--listen', address, '--http-listen', ANY_ADDRESS],
-      ...options,
+      ...options(),
       ...(logLevel === undefined ? [] : ['--log-level', logLevel]),
     ];
     const logPath = this.#layout.logOf(name);
@@ -231,7 +261,7 @@ export class Cluster {
   }
 
   #addresses(): Record<string, string> {
-    const all = [this.#router, ...this.#nodes];
+    const all = [...this.#routers, ...this.#nodes];
     return Object.fromEntries(all.map(({ spec, running }) => [spec.name, running?.address ?? spec.listen]));
   }
 
@@ -262,9 +292,9 @@ export class Cluster {
     let startingAt = unledAt;
     for (;;) {
       const look = await this.#look();
-      const { topology, missing, away } = look;
+      const { topology, missing, away, awaited } = look;
       const now = performance.now();
-      this.waitsFor = away.map(({ spec }) => spec.name).join(', ') || 'leaders';
+      this.waitsFor = awaited ?? (away.map(({ spec }) => spec.name).join(', ') || 'leaders');
       if (away.some(({ running, failure }) => running === null && failure === null)) startingAt = now;
       if (missing === null) {
         const waited = now > Math.min(until, unledAt + STRAGGLER_MS);
@@ -287,7 +317,7 @@ export class Cluster {
   }
 
   async #look(): Promise<Look> {
-    const router = this.#router.running;
+    const router = this.#router('router').running;
     if (router === null) return { topology: null, away: this.#nodes, missing: 'the router does not run' };
     try {
       const status = await statusAt(router.address, STATUS_TIMEOUT_MS);
@@ -296,7 +326,9 @@ export class Cluster {
       const boots = attachedBoots(topology, pids);
       const away = this.#nodes.filter(({ spec }) => !boots.has(spec.name));
       if (this.#layout.existed) for (const { spec } of away) pids.delete(spec.name);
-      return { topology, away, missing: whatIsMissing(topology, pids, unavailableIn(status)) };
+      const awaited = routersAwaited(figuresIn<RouterFigures>(status), this.#layout.routers.names);
+      const missing = whatIsMissing(topology, pids, unavailableIn(status));
+      return { topology, away, awaited, missing: awaited === null ? missing : `it waits for ${awaited}` };
     } catch (error) {
       if (!(error instanceof RingkeepError)) throw error;
       return { topology: null, away: this.#nodes, missing: error.message };

@@ -13,6 +13,8 @@ import {
   asError,
   count,
   EXIT,
+  given,
+  invalid,
   newClusterAckOption,
   type SetStatus,
   showLine,
@@ -24,6 +26,7 @@ import { Cluster } from './cluster.ts';
 import { type Layout, NODES_MAX, openLayout, type WantedShape } from './layout.ts';
 import { DATA_DEFAULT, shortPath } from './place.ts';
 import { Report } from './report.ts';
+import { ROUTERS_MAX } from './routers.ts';
 import { Watchdog } from './watchdog.ts';
 
 interface UpFlags extends WantedShape {
@@ -118,6 +121,25 @@ function typedOptions(command: Command): string[] {
   });
 }
 
+/** Returns `--topology` as routers write it, before anything is made of it. Rejects with RingkeepError INVALID_ARGUMENT. */
+async function checkedTopology(text: string | undefined): Promise<string | undefined> {
+  if (text === undefined || text === 'embedded') return text;
+  const { formatEtcdUrl, isEtcdUrl, parseEtcdUrl } = await import('../../wire/etcd/index.ts');
+  if (!isEtcdUrl(text)) throw invalid('--topology is embedded, or etcd://HOST:PORT[,HOST:PORT...][/PREFIX]');
+  return formatEtcdUrl(parseEtcdUrl(text));
+}
+
+const HELP = `
+With --topology, routers take RINGKEEP_ETCD_CA, _CERT, _KEY, _USER and _PASSWORD from the environment.
+
+Examples:
+  ringkeep up
+  ringkeep up --background
+  ringkeep up --nodes 1 --ephemeral --port 0
+  ringkeep up --nodes 5 --data ./five
+  ringkeep up --routers 2 --topology etcd://127.0.0.1:2379
+`;
+
 /** Adds the command `up`. */
 export function addUpCommand(program: Command, done: SetStatus): void {
   const logLevel = new Option('--log-level <level>', 'what the processes log').choices(LOG_LEVELS);
@@ -126,6 +148,8 @@ export function addUpCommand(program: Command, done: SetStatus): void {
     .option('-d, --background', 'return once it takes writes; it runs until `ringkeep down`', false)
     .addOption(new Option('--handed-over').hideHelp())
     .option('--nodes <n>', 'storage nodes (default: 3)', count(1, NODES_MAX))
+    .option('--routers <n>', 'routers; all but the first take free ports (default: 1)', count(1, ROUTERS_MAX))
+    .option('--topology <place>', 'embedded (default), or etcd://HOST:PORT,... of an etcd that you run')
     .option(
       '--replication-factor <n>',
       'nodes that hold each partition (default: 3, or as many as there are)',
@@ -138,17 +162,15 @@ export function addUpCommand(program: Command, done: SetStatus): void {
     .option('--port <n>', 'port for clients; 0 takes a free one', count(0, 65_535), 7400)
     .option('--start-timeout <ms>', 'give up when it takes no writes by then', count(1, 3_600_000), START_MS)
     .addOption(logLevel.env('RINGKEEP_LOG'))
-    .addHelpText(
-      'after',
-      '\nExamples:\n  ringkeep up\n  ringkeep up --background\n  ringkeep up --nodes 1 --ephemeral --port 0\n  ringkeep up --nodes 5 --data ./five\n',
-    )
+    .addHelpText('after', HELP)
     .action(async (flags: UpFlags) => {
       if (flags.ephemeral && flags.data !== undefined) {
         command.error("error: options '--ephemeral' and '--data <dir>' exclude each other");
       }
       if (flags.background) return done(await startInBackground(typedOptions(command)));
       surviveClosedOutput();
-      const layout = await openLayout(flags.ephemeral ? null : (flags.data ?? DATA_DEFAULT), flags);
+      const wanted = { ...flags, ...given({ topology: await checkedTopology(flags.topology) }) };
+      const layout = await openLayout(flags.ephemeral ? null : (flags.data ?? DATA_DEFAULT), wanted);
       await run(layout, flags).finally(() => layout.close());
     });
 }

@@ -9,6 +9,7 @@ import { LOCK_NAME, NodeDisk } from '../../common/disk/node-disk.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { quorumSize, type Topology } from '../../common/topology.ts';
 import { readTopology, TOPOLOGY_NAME } from '../../node/meta/index.ts';
+import { isRouter } from './routers.ts';
 
 /** Tells whether nothing is at a path. What cannot be looked at is not known to be gone. */
 export function isGone(path: string): boolean {
@@ -22,7 +23,7 @@ export function isGone(path: string): boolean {
 
 /** Returns those of the processes, which have all run before, whose data is gone. */
 export function emptiedOf(directory: string, names: readonly string[]): string[] {
-  const marks = (name: string) => (name === 'router' ? ['topology'] : ['FORMAT', 'FORMAT.copy']);
+  const marks = (name: string) => (isRouter(name) ? ['topology'] : ['FORMAT', 'FORMAT.copy']);
   return names.filter((name) => marks(name).every((mark) => isGone(join(directory, name, mark))));
 }
 
@@ -49,7 +50,7 @@ export interface Loss {
 /** Returns what the cluster of the processes `names` loses with the data of the `emptied` ones; null: nothing. */
 export function lossOf(directory: string, names: readonly string[], emptied: readonly string[]): Loss | null {
   if (emptied.length === 0) return null;
-  const left = names.filter((name) => name !== 'router' && !emptied.includes(name));
+  const left = names.filter((name) => !isRouter(name) && !emptied.includes(name));
   const records = keptTopology(directory, left)?.records ?? [];
   // One of two voters has every acknowledged write.
   const isLost = (set: readonly { readonly node: string }[]) =>
@@ -73,7 +74,7 @@ export function lossOf(directory: string, names: readonly string[], emptied: rea
 export function emptiedText(directory: string, name: string): string {
   const path = join(directory, name);
   const happened = `the data of ${name} was deleted or moved`;
-  if (name === 'router') return `${happened}: it held no keys, and is rebuilt from what the nodes know`;
+  if (isRouter(name)) return `${happened}: it held no keys, and is rebuilt from what the nodes know`;
   return !isGone(path) && readdirSync(path).some((file) => file !== LOCK_NAME)
     ? `a part of ${happened}: delete the rest, ${path}, and it is rebuilt from the other nodes`
     : `${happened}: it is rebuilt from the other nodes`;
@@ -86,6 +87,9 @@ export function withoutShapeText(directory: string, file: string, names: readonl
   if (topology === undefined || topology.partitions === 0) return `${happened}. ${startAnew(directory)}`;
   const { partitions, replicationFactor } = topology;
   const nodes = topology.nodes.filter(({ membership }) => membership !== 'NODE_GONE').length;
-  const shape = JSON.stringify({ format: 1, nodes, replicationFactor, partitions });
+  // One of the further routers may have the topology.
+  const routers = Math.max(1, ...names.filter(isRouter).map((name) => Number(name.slice('router'.length))));
+  const more = routers > 1 ? { routers } : {};
+  const shape = JSON.stringify({ format: 1, nodes, replicationFactor, partitions, ...more });
   return `${happened}. To keep the keys, write ${shape} into ${join(directory, file)}. ${startAnew(directory)}`;
 }

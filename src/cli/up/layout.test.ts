@@ -71,7 +71,7 @@ describe('openLayout', () => {
 
   it('takes what `scale` asks of it once, and forgets what was asked of an earlier one', async () => {
     await form({ nodes: 3 });
-    expect(readRunning(directory)).toEqual({ nodes: 3, router: expect.any(String) });
+    expect(readRunning(directory)).toEqual({ nodes: 3, url: 'ringkeep://127.0.0.1:7400' });
     wantNodes(directory, 4);
     expect(await look({}, (layout) => layout.takeWanted())).toBeNull();
     const taken = await look({}, (layout) => {

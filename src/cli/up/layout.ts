@@ -6,7 +6,7 @@
  *     DIR/stop        `ringkeep down` wants the running `up` to stop
  *     DIR/up.pid      pid of the running `up`; stays behind if that is killed
  *     DIR/lock/       held by the running `up`
- *     DIR/router/     DIR/n1/ DIR/n2/ ...     one data directory per process
+ *     DIR/router/ DIR/router2/ ... DIR/n1/ DIR/n2/ ...     one data directory per process
  *     DIR/logs/       NAME.log and NAME.log.1 of every process, and of `up` itself
  *
  * INVARIANT: a directory with other people's files is refused, never filled.
@@ -36,6 +36,7 @@ import { PARTITIONS_DEFAULT, REPLICATION_FACTOR_DEFAULT } from '../../common/lim
 import { invalid, replaceFile, unlessAbsent } from '../shared/index.ts';
 import { emptiedOf, emptiedText, isGone, lossOf, withoutShapeText } from './deleted.ts';
 import { commandFor, findCluster, LOG_FILE, LOGS_NAME, SHAPE_NAME } from './place.ts';
+import { type RouterShape, Routers, routerNames } from './routers.ts';
 import { ANY_ADDRESS } from './supervised.ts';
 
 const FORMAT = 1;
@@ -44,7 +45,7 @@ const PID_NAME = 'up.pid';
 const SCALE_NAME = 'scale.json';
 
 /** What was asked for on the command line; undefined: not said. */
-export type WantedShape = Partial<Shape>;
+export type WantedShape = Partial<Shape> & RouterShape;
 
 /** What a cluster is made of. */
 export interface Shape {
@@ -56,7 +57,7 @@ export interface Shape {
 /** Addresses used last, by process name (`router`, `n1`, ...). */
 export type Addresses = Readonly<Record<string, string>>;
 
-interface Saved extends Shape {
+interface Saved extends Shape, RouterShape {
   readonly format: number;
   /** Nodes of this shape were started. */
   readonly formed: boolean;
@@ -125,7 +126,10 @@ function parse(text: string, path: string): Saved {
   if (!isCount(format) || !isCount(nodes) || !isCount(replicationFactor) || !isCount(partitions)) {
     throw new RingkeepError('DAMAGED', `${path} lacks a field; ${advice}`);
   }
-  return { format, formed, nodes, replicationFactor, partitions, addresses };
+  const { routers = 1, topology = 'embedded' } = saved ?? {};
+  if (!isCount(routers) || typeof topology !== 'string')
+    throw new RingkeepError('DAMAGED', `${path} has a field that makes no sense; ${advice}`);
+  return { format, formed, nodes, replicationFactor, partitions, routers, topology, addresses };
 }
 
 /** Whether `up` makes such an entry, and nothing is lost without it. */
@@ -138,9 +142,9 @@ function isTrace(directory: string, name: string): boolean {
 /** Whether an entry may be the data directory of a process. What is not is never suggested for deletion. */
 function isOfProcess(directory: string, name: string): boolean {
   const path = join(directory, name);
-  if (!/^(router|n\d+)$/.test(name) || !statSync(path).isDirectory()) return false;
+  if (!/^(router\d*|n\d+)$/.test(name) || !statSync(path).isDirectory()) return false;
   return readdirSync(path).every((file) =>
-    /^(FORMAT|TOPOLOGY|topology|store|wal|lock)($|\.(copy|tmp|damaged))/.test(file),
+    /^(FORMAT|TOPOLOGY(-AT)?|topology|store|wal|lock)($|\.(copy|tmp|damaged|before))/.test(file),
   );
 }
 
@@ -172,20 +176,29 @@ export class Layout {
   readonly directory: string;
   readonly ephemeral: boolean;
   shape: Shape;
+  readonly routers: Routers;
   /** Whether it already held a cluster. */
   readonly existed: boolean;
   readonly addresses: Addresses;
-  /** What was found deleted when it was opened. */
+  /** What was found deleted, or moved, when it was opened. */
   readonly warnings: string[] = [];
   readonly #lock: DirectoryLock;
   readonly #lockInode: number;
   #saved: Saved | null;
 
-  constructor(directory: string, ephemeral: boolean, shape: Shape, saved: Saved | null, lock: DirectoryLock) {
+  constructor(
+    directory: string,
+    ephemeral: boolean,
+    wanted: WantedShape,
+    saved: Saved | null,
+    lock: DirectoryLock,
+  ) {
     this.directory = directory;
     this.ephemeral = ephemeral;
-    this.shape = shape;
-    this.existed = saved?.formed === true;
+    const formed = saved?.formed === true ? saved : null;
+    this.shape = formed === null ? newShape(wanted) : keepShape(formed, wanted);
+    this.routers = new Routers(directory, formed, wanted);
+    this.existed = formed !== null;
     this.addresses = saved?.addresses ?? {};
     this.#lock = lock;
     this.#lockInode = statSync(lockFileOf(directory)).ino;
@@ -212,7 +225,14 @@ export class Layout {
     const nodes = this.nodeNames().filter(
       (name) => (this.#saved?.addresses[name] ?? ANY_ADDRESS) !== ANY_ADDRESS,
     );
-    return nodes.length === 0 ? [] : ['router', ...nodes];
+    if (nodes.length === 0) return [];
+    const keeper = this.routers.keeper();
+    return 'router' in keeper ? [keeper.router, ...nodes] : nodes;
+  }
+
+  /** Whether no node has any data. */
+  isBlank(): boolean {
+    return emptiedOf(this.directory, this.nodeNames()).length === this.shape.nodes;
   }
 
   /** Those of its own files that are gone. */
@@ -259,7 +279,7 @@ export class Layout {
 
   /** Writes the shape and the addresses, whole or not at all. `formed`: the shape is not to change any more. */
   save(addresses: Addresses, formed: boolean): void {
-    const saved: Saved = { format: FORMAT, formed, ...this.shape, addresses };
+    const saved: Saved = { format: FORMAT, formed, ...this.shape, ...this.routers.shape, addresses };
     replaceFile(join(this.directory, SHAPE_NAME), JSON.stringify(saved, null, 2));
     this.#saved = saved;
   }
@@ -273,15 +293,25 @@ export class Layout {
   }
 }
 
+/** Returns the URL of routers. */
+export function urlOf(addresses: readonly string[]): string {
+  return `ringkeep://${addresses.join(',')}`;
+}
+
+function savedUrl(saved: Saved | null): string | null {
+  const addresses = routerNames(saved?.routers ?? 1).flatMap((name) => saved?.addresses[name] ?? []);
+  return addresses.length === 0 ? null : urlOf(addresses);
+}
+
 /** What is told of a directory by the one who reads it while an `up` runs in it. Rejects with RingkeepError. */
-export function readRunning(directory: string): { readonly nodes: number; readonly router: string } {
+export function readRunning(directory: string): { readonly nodes: number; readonly url: string } {
   const saved = readSaved(findCluster(directory));
-  const router = saved?.addresses.router;
-  if (saved === null || router === undefined)
+  const url = savedUrl(saved);
+  if (saved === null || url === null)
     throw invalid(
       `the cluster in ${directory} has not started yet; wait until \`ringkeep up\` says that it is ready`,
     );
-  return { nodes: saved.nodes, router };
+  return { nodes: saved.nodes, url };
 }
 
 /** Asks the `up` that runs in a directory for so many nodes. */
@@ -325,8 +355,8 @@ async function takeDirectory(directory: string): Promise<DirectoryLock> {
     return await lockDirectory(directory);
   } catch (cause) {
     if (!isInUseError(cause)) throw cause;
-    const router = readSaved(directory)?.addresses.router;
-    const text = `the cluster in ${directory} is already running${router === undefined ? '' : ` at ringkeep://${router}`}`;
+    const url = savedUrl(readSaved(directory));
+    const text = `the cluster in ${directory} is already running${url === null ? '' : ` at ${url}`}`;
     const advice = `\`${commandFor('down', directory)}\` stops it; a second one needs its own --data and --port`;
     throw new RingkeepError('DIRECTORY_IN_USE', `${text}; ${advice}`, 'not_applied', { cause });
   }
@@ -377,11 +407,11 @@ export async function openLayout(data: string | null, wanted: WantedShape): Prom
   const lock = await takeDirectory(directory);
   try {
     const saved = readSaved(directory);
-    const shape = saved?.formed === true ? keepShape(saved, wanted) : newShape(wanted);
-    const layout = new Layout(directory, data === null, shape, saved, lock);
+    const layout = new Layout(directory, data === null, wanted, saved, lock);
     // Asked of an `up` that has ended since: whoever asked has given up.
     for (const name of [SCALE_NAME, STOP_NAME, PID_NAME]) rmSync(join(directory, name), { force: true });
-    layout.warnings.push(...deletedSince(layout));
+    layout.warnings.push(...layout.routers.warnings, ...deletedSince(layout));
+    layout.routers.dropStaleNotes();
     attempt(() => writeFileSync(join(directory, PID_NAME), `${process.pid}\n`));
     makeDirectories(join(directory, LOGS_NAME));
     // So that a directory in which `up` is interrupted is known again.

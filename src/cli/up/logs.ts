@@ -85,7 +85,7 @@ Examples:
 /** Adds the command `logs`. */
 export function addLogsCommand(program: Command): void {
   withData(withJson(program.command('logs').description('print the logs of the cluster that `up` runs')))
-    .argument('[process...]', 'up, router, n1, n2, ... (default: all)')
+    .argument('[process...]', 'up, router, router2, ..., n1, n2, ... (default: all)')
     .option('-n, --lines <n>', 'how many of the newest lines, or all', lineCount, LINES_DEFAULT)
     .option('-f, --follow', 'keep printing new lines until Ctrl-C', false)
     .addHelpText('after', HELP)

@@ -14,7 +14,7 @@ export const SHAPE_NAME = 'up.json';
 /** The folder of its logs. */
 export const LOGS_NAME = 'logs';
 /** The name of a file in there; the group is its process. */
-export const LOG_FILE = /^(up|router|n\d+)\.log(?:\.1)?$/;
+export const LOG_FILE = /^(up|router\d*|n\d+)\.log(?:\.1)?$/;
 
 /** Adds `--data`. */
 export function withData(command: Command): Command {

@@ -3,6 +3,7 @@
  * established leader in a process that still runs. A record of before a restart names boots that are gone.
  */
 import type { Topology } from '../../common/topology.ts';
+import type { RouterFigures } from '../../router/index.ts';
 
 /** Returns the boots of the nodes that are attached under their present `pids`, by id. */
 export function attachedBoots(
@@ -11,6 +12,15 @@ export function attachedBoots(
 ): Map<string, number> {
   const attached = (topology?.nodes ?? []).filter(({ id, alive, pid }) => alive && pids.get(id) === pid);
   return new Map(attached.map(({ id, boot }) => [id, boot]));
+}
+
+/** Returns what the routers `names` wait for, by the status of one: a controller, or that it has heard of them all; null: nothing. */
+export function routersAwaited(
+  { routers = [], waitingFor = '' }: Partial<RouterFigures>,
+  names: readonly string[],
+): string | null {
+  if (!routers.some(({ controller }) => controller)) return waitingFor;
+  return names.filter((name) => !routers.some(({ id }) => id === name)).join(', ') || null;
 }
 
 /** Returns whether some partition has no majority of its voters without the `failed` nodes, nor of its previous ones. */

@@ -21,17 +21,20 @@ function greeting(layout: Layout, ready: ReadyCluster, background: boolean): str
     ? 'removed when this ends'
     : 'kept when this ends; --ephemeral for a throw-away';
   const copies = replicationFactor === 1 ? 'on one node, without a copy' : `on ${replicationFactor} nodes`;
+  const { routers, topology } = layout.routers.shape;
+  const processes = plural(nodes, 'node') + (routers === undefined ? '' : `, ${routers} routers`);
   const commands = [
     `It runs in the background (pid ${process.pid}). To read its logs, and to stop it:`,
     ...['logs', 'down'].map((command) => `  npx ${commandFor(command, layout.directory)}`),
   ];
   return [
     '',
-    `Ringkeep is ready: ${plural(nodes, 'node')}, ${partitions} partitions, each ${copies}.`,
+    `Ringkeep is ready: ${processes}, ${partitions} partitions, each ${copies}.`,
     ...ready.absent.map(({ id, reason }) => `It runs without ${id} until that comes up: ${reason}`),
     '',
     `  URL    ${ready.url}`,
     `  Data   ${shortPath(layout.directory)} (${kept})`,
+    ...(topology === undefined ? [] : [`  etcd   ${topology} (has the topology)`]),
     `  Logs   ${shortPath(join(layout.directory, LOGS_NAME))}`,
     '',
     background ? 'Try:' : 'Try in another terminal:',

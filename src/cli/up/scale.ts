@@ -114,8 +114,8 @@ async function shrink(options: Target, before: number, nodes: number): Promise<S
  * brought it there. Rejects with RingkeepError NOT_READY when something cannot be, or somebody aborts it, INVALID_ARGUMENT.
  */
 export async function scaleTo(directory: string, nodes: number): Promise<ShownMoves> {
-  const { nodes: before, router } = readRunning(directory);
-  const options = { url: `ringkeep://${router}`, timeout: REQUEST_MS, json: false, directory };
+  const { nodes: before, url } = readRunning(directory);
+  const options = { url, timeout: REQUEST_MS, json: false, directory };
   if (nodes === before) return forgetEnded(options, nodes).then(() => settled(options));
   return (nodes > before ? grow : shrink)(options, before, nodes);
 }

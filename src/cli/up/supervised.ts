@@ -80,6 +80,11 @@ export class Supervised {
     return this.#ready;
   }
 
+  /** Where it listens, or will when it runs again. */
+  get address(): string {
+    return this.#listen;
+  }
+
   /** Why it cannot be counted on: its last start has failed, the cluster refuses it, or it keeps ending. */
   get failure(): RingkeepError | null {
     return this.#failure;

@@ -1,0 +1,43 @@
+/**
+ * The look into etcd before `up` starts nodes that have no data. A topology that is there is that of an earlier `up`, or of somebody
+ * else's cluster: the nodes would be taken for its n1, n2, ... that have lost their disks.
+ * INVARIANT: etcd is only asked through a router, which has the certificates and the user.
+ */
+import { setTimeout as delay } from 'node:timers/promises';
+import { RingkeepError } from '../../common/errors.ts';
+import type { RouterFigures } from '../../router/index.ts';
+import { asError, figuresIn, invalid, statusAt } from '../shared/index.ts';
+
+/** Enough for an etcd to elect, and for the lease of a router that was killed to run out. */
+const PATIENCE_MS = 10_000;
+const STATUS_MS = 2_000;
+const POLL_MS = 25;
+
+/**
+ * Resolves once the router at `address` is the controller of an empty store, or `isStopped`.
+ * Rejects with RingkeepError INVALID_ARGUMENT if `etcd` has a cluster, NOT_READY if it does not answer.
+ */
+export async function requireEmptyEtcd(
+  address: string,
+  etcd: string,
+  isStopped: () => boolean,
+): Promise<void> {
+  const until = performance.now() + PATIENCE_MS;
+  while (!isStopped()) {
+    const status = await statusAt(address, STATUS_MS).catch(asError);
+    let why = status instanceof Error ? status.message : '';
+    if (!(status instanceof Error)) {
+      const { clusterId = '' } = status.topology ?? {};
+      if (clusterId !== '') {
+        const text = `${etcd} has the topology of cluster ${clusterId}, of which this directory has no data`;
+        throw invalid(`${text}: name another prefix, as in --topology etcd://HOST:PORT/PREFIX`);
+      }
+      const { routers = [], pid, storeTrouble } = figuresIn<RouterFigures>(status);
+      if (routers.some((router) => router.controller && router.pid === pid)) return;
+      why = storeTrouble || 'another router is the controller there';
+    }
+    if (performance.now() > until)
+      throw new RingkeepError('NOT_READY', `no cluster can be made in ${etcd}: ${why}`);
+    await delay(POLL_MS);
+  }
+}
