@@ -1,15 +1,22 @@
 /**
  * Asks a process's `/healthz` and exits with 0 if it is healthy, else with 1 and the reason on stderr. For container
  * health checks in images without curl: `node healthcheck.mjs http://127.0.0.1:9400/healthz`.
+ * Not by `fetch`: compiling its parser doubles the CPU of a check, which on a busy machine then runs out of time.
  */
+import { text } from 'node:stream/consumers';
+
 const TIMEOUT_MS = 2_500;
 
 const url = process.argv[2] ?? 'http://127.0.0.1:9400/healthz';
 try {
-  const response = await fetch(url, { signal: AbortSignal.timeout(TIMEOUT_MS) });
-  const details = (await response.text()).trim();
-  if (!response.ok) process.stderr.write(`${response.status} ${details}\n`);
-  process.exitCode = response.ok ? 0 : 1;
+  const { get } = process.getBuiltinModule(url.startsWith('https:') ? 'node:https' : 'node:http');
+  const response = await new Promise((resolve, reject) => {
+    get(url, { agent: false, signal: AbortSignal.timeout(TIMEOUT_MS) }, resolve).on('error', reject);
+  });
+  const details = (await text(response)).trim();
+  const isHealthy = response.statusCode === 200;
+  if (!isHealthy) process.stderr.write(`${response.statusCode} ${details}\n`);
+  process.exitCode = isHealthy ? 0 : 1;
 } catch (error) {
   process.stderr.write(`${url}: ${error.cause?.message ?? error.message}\n`);
   process.exitCode = 1;
