@@ -4,7 +4,7 @@ import { FROM_SOURCE } from './test/support/from-source.ts';
 
 const WITHOUT_PROCESSES = [
   '{src,lab,bench}/**/*.test.ts',
-  'test/{sim,contract,fuzz}/**/*.test.ts',
+  'test/{sim,contract,fuzz,deploy}/**/*.test.ts',
   'test/mutants/list.test.ts',
 ];
 /** Of these, the ones that try every bit, step or seed. */

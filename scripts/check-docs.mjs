@@ -134,9 +134,13 @@ function checkCommandLine(file, number, command, rest) {
   }
 }
 
+/** The arguments of etcd in a YAML file, and a call of kubectl up to what it runs in a pod. */
+const OF_OTHER_PROGRAMS = /\/bin\/etcd\]?\n(?: +args:\n)?(?: +- --.*\n)+|kubectl -n .*?(?: -- |$)/gm;
+
 /** Command lines in documents' code and in deploy/. */
 function checkCommandLines(file, text) {
-  const lines = text.replaceAll('\\\n', '  ').split('\n');
+  const own = text.replace(OF_OTHER_PROGRAMS, (found) => found.replace(/./g, ' '));
+  const lines = own.replaceAll('\\\n', '  ').split('\n');
   let fenced = false;
   for (const [index, line] of lines.entries()) {
     if (/^\s*```/.test(line)) fenced = !fenced;

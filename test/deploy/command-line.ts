@@ -1,0 +1,33 @@
+/** Gives the command line of a node or router to the parser and the checks that a real start meets, and starts nothing. */
+import { buildProgram } from '../../src/cli/main.ts';
+import { settingsOf } from '../../src/router/router-options.ts';
+import { checkOwnAddresses, parseAddress } from '../../src/wire/dial/index.ts';
+
+/** Those options that tests look at. */
+export interface ServerFlags {
+  readonly id?: string;
+  readonly zone?: string;
+  readonly data?: string;
+  readonly listen: string;
+  readonly httpListen?: string;
+  readonly advertise?: string;
+  readonly topology?: string;
+  readonly router?: readonly string[];
+  readonly initialNodes?: number;
+}
+
+/** Resolves with the options of `ringkeep ARGS`. Rejects with what the command would say against them. */
+export async function parseServer(args: readonly string[]): Promise<ServerFlags> {
+  const argv = ['node', 'ringkeep', ...args];
+  const program = await buildProgram(argv, () => {});
+  const command = program.commands.find((each) => each.name() === args[0]);
+  if (command === undefined || !['node', 'router'].includes(command.name()))
+    throw new Error(`${args[0]} is neither node nor router`);
+  command.action(() => {}).configureOutput({ outputError: () => {} });
+  await program.parseAsync(argv);
+  const flags = command.opts<ServerFlags>();
+  if (command.name() === 'router') settingsOf({ ...flags, ...(flags.data && { dataDirectory: flags.data }) });
+  else checkOwnAddresses(flags, true);
+  for (const address of flags.router ?? []) parseAddress(address);
+  return flags;
+}
