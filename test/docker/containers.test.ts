@@ -46,7 +46,7 @@ describe.skipIf(engine.missing !== '')(title, () => {
       `image of ${Math.round(Size / 1e6)} MB built in ${seconds(builtAt - began)}, ` +
         `all services healthy ${seconds(performance.now() - builtAt)} later`,
     );
-    client = connect(`ringkeep://${cluster.address}`, { requestTimeoutMs: WRITES_GO_ON_MS });
+    client = connect(cluster.url, { requestTimeoutMs: WRITES_GO_ON_MS });
   });
 
   afterEach(async ({ task }) => {
@@ -115,7 +115,7 @@ describe.skipIf(engine.missing !== '')(title, () => {
     beforeAll(async () => {
       ({ partitions } = await cluster.whenHealthy());
       load = new Load({
-        ...{ url: `ringkeep://${cluster.address}`, partitions },
+        ...{ url: cluster.url, partitions },
         ...{ writers: 4, readers: 2, keysPerLane: 1, sharedKeys: 4, paceMs: 150 },
       });
       await load.start();

@@ -1,6 +1,6 @@
 /**
- * The services of deploy/compose.yaml in real containers, on a network of their own, by testcontainers; what cuts, pauses, kills
- * and restarts them; and what the cluster says of itself through the router's published port.
+ * The services of a compose file of deploy/ in real containers, on a network of their own, by testcontainers; what cuts, pauses, kills
+ * and restarts them; and what the cluster says of itself through the routers' published ports.
  * Every key that the file uses means here what it means to `docker compose`; one that is not known here is an error.
  * INVARIANT: containers, networks and volumes are gone after `stop`.
  */
@@ -17,6 +17,7 @@ import { parse } from 'yaml';
 import type { Topology } from '../../src/common/topology.ts';
 import { grpcConnector } from '../../src/wire/dial/connections.ts';
 import { makeHello } from '../../src/wire/protocol/handshake.ts';
+import type { StatusReply } from '../../src/wire/protocol/index.ts';
 import { eventually } from './processes.ts';
 
 type Docker = ReturnType<ContainerRuntimeClient['container']['getById']>;
@@ -24,13 +25,22 @@ type Docker = ReturnType<ContainerRuntimeClient['container']['getById']>;
 /** A service as the file has it. */
 interface Service {
   readonly image: string;
-  readonly build: unknown;
+  readonly build?: unknown;
   readonly restart: string;
   readonly command: readonly string[];
   readonly stop_grace_period: string;
   readonly networks: readonly string[];
-  readonly volumes: readonly string[];
+  readonly volumes?: readonly string[];
   readonly ports?: readonly string[];
+  readonly healthcheck?: HealthCheck;
+}
+
+interface HealthCheck {
+  readonly test: readonly string[];
+  readonly interval: string;
+  readonly timeout: string;
+  readonly start_period: string;
+  readonly retries: number;
 }
 
 const KEYS = new Set([
@@ -42,6 +52,7 @@ const KEYS = new Set([
   'networks',
   'volumes',
   'ports',
+  'healthcheck',
 ]);
 const START_MS = 60_000;
 const STATUS_MS = 2_000;
@@ -63,18 +74,29 @@ export function readCompose(
   return new Map(Object.entries(services));
 }
 
+function secondsOf(duration: string): number {
+  if (!/^\d+s$/.test(duration)) throw new Error(`this test knows durations in seconds, not "${duration}"`);
+  return Number.parseInt(duration, 10);
+}
+
+/** A health check as the engine takes it, with times in nanoseconds. */
+function engineCheck({ test, interval, timeout, start_period, retries }: HealthCheck) {
+  const [Interval, Timeout, StartPeriod] = [interval, timeout, start_period].map((t) => secondsOf(t) * 1e9);
+  return { Test: test, Interval, Timeout, StartPeriod, Retries: retries };
+}
+
 /** One service's container, as its file describes it. */
 class ServiceContainer extends GenericContainer {
   constructor(name: string, service: Service, image: string, project: string, network: string) {
-    super(image);
-    const [seconds = ''] = /^\d+(?=s$)/.exec(service.stop_grace_period) ?? [];
+    super(service.build === undefined ? service.image : image);
     Object.assign(this.createOpts, {
-      StopTimeout: Number(seconds),
+      StopTimeout: secondsOf(service.stop_grace_period),
+      Healthcheck: service.healthcheck && engineCheck(service.healthcheck),
       NetworkingConfig: { EndpointsConfig: { [network]: { Aliases: [name] } } },
     });
     Object.assign(this.hostConfig, {
       RestartPolicy: { Name: service.restart },
-      Binds: service.volumes.map((volume) => `${project}-${volume}`),
+      Binds: (service.volumes ?? []).map((volume) => `${project}-${volume}`),
       PortBindings: Object.fromEntries(
         (service.ports ?? []).map((port) => {
           const [HostIp, HostPort, inside] = port.split(':');
@@ -162,8 +184,8 @@ export class ComposeContainer {
 /** The services of a compose file, running. */
 export class ComposeCluster {
   readonly containers = new Map<string, ComposeContainer>();
-  /** Where the router's published port is. */
-  readonly address: string;
+  /** Where the routers' published ports are. */
+  readonly addresses: readonly string[];
   readonly #project = `ringkeep-test-${process.pid}-${Math.floor(Math.random() * 1e6)}`;
   readonly #services: Map<string, Service>;
   readonly #client: ContainerRuntimeClient;
@@ -180,11 +202,16 @@ export class ComposeCluster {
     this.#image = image;
     this.#client = client;
     this.#network = network;
-    const [ip, port] = services.get('router')?.ports?.[0]?.split(':') ?? [];
-    this.address = `${ip}:${port}`;
+    const routers = [...services.values()].filter(({ command }) => command[0] === 'router');
+    this.addresses = routers.flatMap(({ ports = [] }) => ports.map((port) => port.replace(/:\d+$/, '')));
   }
 
-  /** Starts all services at once and waits until their health checks are content. */
+  /** What clients on this machine connect to. */
+  get url(): string {
+    return `ringkeep://${this.addresses.join(',')}`;
+  }
+
+  /** Starts all services at once, those that the file builds from `image`, and waits until their health checks are content. */
   static async start(
     file: string,
     image: string,
@@ -224,18 +251,20 @@ export class ComposeCluster {
     return found;
   }
 
+  /** The status of the router that answers first. */
+  status(): Promise<StatusReply> {
+    const hello = makeHello({ role: 'client' });
+    return Promise.any(this.addresses.map((address) => grpcConnector.adminStatus(address, hello, STATUS_MS)));
+  }
+
   /** Resolves when every node is alive and every partition has an established leader and all of its voters. */
   whenHealthy(): Promise<Topology> {
     return eventually('a healthy cluster', async (missing) => {
       let topology: Topology | null;
       try {
-        ({ topology } = await grpcConnector.adminStatus(
-          this.address,
-          makeHello({ role: 'client' }),
-          STATUS_MS,
-        ));
+        ({ topology } = await this.status());
       } catch (error) {
-        return missing(String(error));
+        return missing((error as AggregateError).errors.join('; '));
       }
       if (topology === null || topology.partitions === 0) return missing('not formed');
       const dead = topology.nodes.filter(({ alive }) => !alive).map(({ id }) => id);
@@ -265,7 +294,7 @@ export class ComposeCluster {
     await Promise.all(
       [...this.containers.values()].map(({ docker }) => gone(docker.remove({ force: true, v: true }))),
     );
-    const volumes = [...this.#services.values()].flatMap(({ volumes }) => volumes);
+    const volumes = [...this.#services.values()].flatMap(({ volumes = [] }) => volumes);
     for (const volume of volumes)
       await gone(dockerode.getVolume(`${this.#project}-${volume.split(':')[0]}`).remove());
     await this.#network.stop();

@@ -1,7 +1,7 @@
 /**
  * The image of deploy/Dockerfile, built as a user builds it. Where its base image cannot be pulled, one is made of the Node.js that
  * runs this, npm, a shell, the few tools that the build stage calls, and the libraries of all of them, under the name that the
- * Dockerfile asks for.
+ * Dockerfile asks for. An image of etcd is made likewise, of the programs on the PATH.
  */
 import { spawn, spawnSync } from 'node:child_process';
 import {
@@ -34,13 +34,6 @@ const LIBRARIES = /^lib(rt|dl|pthread|resolv|util|anl|m|nss_dns|nss_files)\.so\.
 const CERTIFICATES = '/etc/ssl/certs/ca-certificates.crt';
 const PULL_MS = 60_000;
 
-/** Runs a program; returns what it prints. */
-function output(program: string, args: readonly string[]): string {
-  const { status, stdout, stderr } = spawnSync(program, args, { encoding: 'utf8' });
-  if (status !== 0) throw new Error(`${program} ${args.join(' ')}: ${stderr}`);
-  return stdout;
-}
-
 function onPath(program: string): string {
   const found = (process.env.PATH ?? '')
     .split(':')
@@ -50,12 +43,26 @@ function onPath(program: string): string {
   return realpathSync(found);
 }
 
+function copyInto(root: string, from: string, to: string): void {
+  mkdirSync(dirname(join(root, to)), { recursive: true });
+  cpSync(from, join(root, to), { recursive: true, dereference: true, preserveTimestamps: true });
+}
+
+/** Copies the libraries that a program loads into `root`. */
+function layOutLibraries(root: string, program: string): void {
+  // Of a program without any, `ldd` says so and fails.
+  const { stdout } = spawnSync('ldd', [program], { encoding: 'utf8' });
+  for (const [library] of stdout.matchAll(/\/[^\s:]+\.so[^\s:]*/g)) {
+    copyInto(root, realpathSync(library), library);
+    if (!library.endsWith('/libc.so.6')) continue;
+    for (const name of readdirSync(dirname(library)))
+      if (LIBRARIES.test(name)) copyInto(root, join(dirname(library), name), join(dirname(library), name));
+  }
+}
+
 /** Copies what a base image needs into `root`. */
 function layOutBase(root: string): void {
-  const put = (from: string, to: string): void => {
-    mkdirSync(dirname(join(root, to)), { recursive: true });
-    cpSync(from, join(root, to), { recursive: true, dereference: true, preserveTimestamps: true });
-  };
+  const put = (from: string, to: string): void => copyInto(root, from, to);
   put(process.execPath, 'usr/local/bin/node');
   // Npm's own folder is two above the file behind its command.
   put(dirname(dirname(onPath('npm'))), 'usr/local/lib/node_modules/npm');
@@ -63,14 +70,7 @@ function layOutBase(root: string): void {
   const programs = TOOLS.map((tool) => ({ tool, path: onPath(tool) }));
   for (const { tool, path } of programs) put(path, `usr/bin/${tool}`);
   symlinkSync('usr/bin', join(root, 'bin'));
-  for (const path of [process.execPath, ...programs.map(({ path }) => path)]) {
-    for (const [library] of output('ldd', [path]).matchAll(/\/[^\s:]+\.so[^\s:]*/g)) {
-      put(realpathSync(library), library);
-      if (!library.endsWith('/libc.so.6')) continue;
-      for (const name of readdirSync(dirname(library)))
-        if (LIBRARIES.test(name)) put(join(dirname(library), name), join(dirname(library), name));
-    }
-  }
+  for (const path of [process.execPath, ...programs.map(({ path }) => path)]) layOutLibraries(root, path);
   if (existsSync(CERTIFICATES)) put(CERTIFICATES, CERTIFICATES);
   writeFileSync(join(root, 'etc/passwd'), 'root:x:0:0:root:/root:/bin/sh\n');
   for (const folder of ['root', 'tmp', 'var/lib']) mkdirSync(join(root, folder), { recursive: true });
@@ -104,23 +104,59 @@ async function pull(engine: Engine, image: string): Promise<void> {
   await finished(engine, await engine.pull(image, { abortSignal: AbortSignal.timeout(PULL_MS) }));
 }
 
+async function isPresent(engine: Engine, image: string): Promise<boolean> {
+  return (await engine.listImages({ filters: { reference: [image] } })).length > 0;
+}
+
+/** Makes an image of what `layOut` puts into an empty folder; `changes` is a line of a Dockerfile. */
+async function makeImage(
+  engine: Engine,
+  image: string,
+  layOut: (root: string) => void,
+  changes = '',
+): Promise<void> {
+  const root = mkdtempSync(join(tmpdir(), 'ringkeep-base-'));
+  try {
+    layOut(root);
+    const [repo, tag] = image.split(':');
+    // An engine refuses empty changes.
+    const options = { repo, tag, ...(changes !== '' && { changes }) };
+    await finished(engine, await asTar(root, (tar) => engine.importImage(tar, options)));
+  } finally {
+    rmSync(root, { recursive: true, force: true });
+  }
+}
+
+/** Makes a base for the Dockerfile under the name `image`. */
+export function makeBase(engine: Engine, image: string): Promise<void> {
+  const changes = existsSync(CERTIFICATES) ? `ENV NODE_EXTRA_CA_CERTS=${CERTIFICATES}` : '';
+  return makeImage(engine, image, layOutBase, changes);
+}
+
+/**
+ * Sees to an image of etcd under the name `image`: unless the engine has it, `etcd` and `etcdctl` of the PATH stand in, at the places
+ * where etcd's own image has them. Resolves with what removes such a stand-in, which nobody is to take for the real one later.
+ */
+export async function ensureEtcd(engine: Engine, image: string): Promise<() => Promise<void>> {
+  if (await isPresent(engine, image)) return async () => {};
+  await makeImage(engine, image, (root) => {
+    for (const program of ['etcd', 'etcdctl']) {
+      copyInto(root, onPath(program), `usr/local/bin/${program}`);
+      layOutLibraries(root, onPath(program));
+    }
+  });
+  console.log(`${image}: made here of ${onPath('etcd')}`);
+  return () => engine.getImage(image).remove();
+}
+
 /** Sees to the Dockerfile's base image. Returns where it comes from. */
 async function ensureBase(engine: Engine, image: string): Promise<'present' | 'pulled' | 'made here'> {
-  const known = await engine.listImages({ filters: { reference: [image] } });
-  if (known.length > 0) return 'present';
+  if (await isPresent(engine, image)) return 'present';
   try {
     await pull(engine, image);
     return 'pulled';
   } catch {
-    const root = mkdtempSync(join(tmpdir(), 'ringkeep-base-'));
-    try {
-      layOutBase(root);
-      const [repo, tag] = image.split(':');
-      const changes = existsSync(CERTIFICATES) ? `ENV NODE_EXTRA_CA_CERTS=${CERTIFICATES}` : '';
-      await finished(engine, await asTar(root, (tar) => engine.importImage(tar, { repo, tag, changes })));
-    } finally {
-      rmSync(root, { recursive: true, force: true });
-    }
+    await makeBase(engine, image);
     return 'made here';
   }
 }
