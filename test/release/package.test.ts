@@ -36,6 +36,8 @@ describe('the packed package', () => {
       ...['dist/bench/main.js', 'dist/bench/load/client-process.js', 'docs/BENCHMARKS.md'],
       ...['dist/lab/chaos/command.js', 'dist/lab/chaos/faults/abusive-client.js', 'dist/lab/check/worker.js'],
       ...['docs/GUARANTEES.md', 'docs/ERRORS.md', 'deploy/Dockerfile', 'deploy/healthcheck.mjs'],
+      ...['deploy/compose.yaml', 'deploy/compose/compose.yaml', 'deploy/kubernetes/zone-a.yaml'],
+      ...['deploy/kubernetes/probe.mjs', 'deploy/systemd/ringkeep-router.service', 'docs/DEPLOYING.md'],
       'docs/reference/index.html',
     ];
     expect(paths).toEqual(expect.arrayContaining(needed));
