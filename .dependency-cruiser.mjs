@@ -100,7 +100,7 @@ export const PURE = [
   '^src/common/(bytes|crc32c|damage|disk/disk|errors|format|hash|history|limits|native-hash|random|replica-choice|replica-id|text|topology|topology-cache)\\.ts$',
   '^(lab/report|bench/workload|bench/report)/',
   '^lab/check/(model|interpret|plan|search|brute-force|minimize|key-check|describe|timeline|watch-check)\\.ts$',
-  '^lab/chaos/(plan|figures|breaches|verdict|summary|text|cluster/health)\\.ts$',
+  '^lab/chaos/(plan|figures|bounds|breaches|verdict|summary|text|cluster/health)\\.ts$',
   '^bench/(load/(arrivals|gaps|histogram|recorder)|profile/budget|servers/sample)\\.ts$',
   '^bench/compare/(document|etcd-requests|h2load-log|measurements|redis-benchmark|resp)\\.ts$',
   '^bench/(growth|moves|reads)/(checks|conditions|dimensions|document|figures|memory|page|rules)\\.ts$',

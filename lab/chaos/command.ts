@@ -8,7 +8,7 @@ import type { ChaosFlags } from './main.ts';
 import { SCENARIOS, TOGETHER_MAX } from './plan.ts';
 
 /** Flags that say how a cluster is made. */
-const OF_OWN_CLUSTER = ['nodes', 'partitions', 'replicationFactor', 'keep'] as const;
+const OF_OWN_CLUSTER = ['nodes', 'partitions', 'replicationFactor', 'keep', 'etcd'] as const;
 
 const SECONDS_MAX = 24 * 3_600;
 
@@ -29,18 +29,13 @@ such as \`ringkeep up\`. The run works in a keyspace of its own and deletes it a
 
 Examples:
   ringkeep chaos --faults split-one,kill,pause --seconds 60 --seed 1 --html chaos.html
+  ringkeep chaos --etcd --faults availability --clients 200 --rounds 9 --seconds 900
   ringkeep chaos --url ringkeep://127.0.0.1:7400 --list
   ringkeep chaos --url ringkeep://127.0.0.1:7400 --faults pause,kill,clients
 `;
 
-/** Adds the command `chaos`. `done` is told its exit status. */
-export function addChaosCommand(program: Command, done: (status: number) => void): void {
-  const command = program
-    .command('chaos')
-    .description(
-      'inject faults into a cluster of its own or a running one, and show that the guarantees held',
-    );
-  withJson(command)
+function withOptions(command: Command): Command {
+  return withJson(command)
     .option(
       '--url <url>',
       'a running cluster instead, ringkeep://HOST:PORT[,HOST:PORT]; its users will notice',
@@ -68,11 +63,32 @@ export function addChaosCommand(program: Command, done: (status: number) => void
     .option('--nodes <n>', 'storage nodes', count(1, 9), 3)
     .option('--partitions <n>', 'partitions', count(1, 64), 6)
     .option('--replication-factor <n>', 'nodes that hold each partition', count(1, 7), 3)
-    .option('--clients <n>', 'clients; half of them go to the leaders directly', count(2, 64), 6)
+    .option('--clients <n>', 'clients; half of them go to the leaders directly', count(2, 256), 6)
+    .addOption(
+      new Option('--etcd', 'three zones with a node and a member of etcd each, and two routers')
+        .default(false)
+        .conflicts(['nodes', 'replicationFactor']),
+    )
+    .option(
+      '--outage-seconds <n>',
+      'how long etcd has no quorum, and the controller is paused',
+      count(1, 3_600),
+    )
+    .option('--slack <n>', 'allow so many times each bound on time, on a busy machine', count(1, 10))
     .option('--html <file>', 'write a report')
     .option('--history <file>', 'write every operation, for check-history')
     .option('--keep', 'keep the data directories and the logs', false)
-    .option('--list', 'print all faults and scenarios', false)
+    .option('--list', 'print all faults and scenarios', false);
+}
+
+/** Adds the command `chaos`. `done` is told its exit status. */
+export function addChaosCommand(program: Command, done: (status: number) => void): void {
+  const command = program
+    .command('chaos')
+    .description(
+      'inject faults into a cluster of its own or a running one, and show that the guarantees held',
+    );
+  withOptions(command)
     .addHelpText('after', HELP)
     .action(async (given: Omit<ChaosFlags, 'scenarioNamed'>) => {
       const isGiven = (name: string): boolean => command.getOptionValueSource(name) === 'cli';
@@ -84,6 +100,8 @@ export function addChaosCommand(program: Command, done: (status: number) => void
         command.error(
           `error: ${own.join(', ')} with --url: a running cluster is as large as it is, and keeps its data`,
         );
+      if (!flags.etcd && (isGiven('outageSeconds') || isGiven('slack')))
+        command.error('error: --outage-seconds and --slack need --etcd');
       try {
         const { chaos } = await import('./main.ts');
         done(await chaos(flags));

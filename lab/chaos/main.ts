@@ -15,7 +15,7 @@ import {
   RunningCluster,
   type Target,
 } from './cluster/index.ts';
-import { DRIVERS, type PossibleFault, RUNNING_DRIVERS } from './faults/index.ts';
+import { DRIVERS, type PossibleFault, RUNNING_DRIVERS, ZONE_DRIVERS } from './faults/index.ts';
 import { ownTarget } from './own-target.ts';
 import { renderChaos } from './page.ts';
 import { isNamed, SCENARIOS } from './plan.ts';
@@ -37,6 +37,10 @@ export interface ChaosFlags {
   readonly partitions: number;
   readonly replicationFactor: number;
   readonly clients: number;
+  /** A cluster in zones, and how the times of its faults are changed. */
+  readonly etcd: boolean;
+  readonly outageSeconds?: number;
+  readonly slack?: number;
   readonly html?: string;
   readonly history?: string;
   readonly keep: boolean;
@@ -50,12 +54,17 @@ export interface ChaosFlags {
 
 /** Mean pause of a lane between two operations, ms: some hundred operations a second, which leaves room for the faults. */
 const PACE_MS = 12;
+/** In zones this program also carries every byte of the clients, and of etcd. */
+const ZONES_PACE_MS = 100;
 
 /** Returns the command that draws the same rounds, on a machine with the same programs. */
 function commandOf(flags: ChaosFlags, { seed }: ChaosSummary): string {
   const { url, faults, scenario, mixed, together, seconds, rounds } = flags;
   const { nodes, partitions, replicationFactor, clients } = flags;
-  const size = url === undefined ? { nodes, partitions, 'replication-factor': replicationFactor } : {};
+  const own = flags.etcd
+    ? { partitions, 'outage-seconds': flags.outageSeconds, slack: flags.slack }
+    : { nodes, partitions, 'replication-factor': replicationFactor };
+  const size = url === undefined ? own : {};
   const options = {
     url,
     ...(faults === undefined ? { scenario } : { faults }),
@@ -67,7 +76,10 @@ function commandOf(flags: ChaosFlags, { seed }: ChaosSummary): string {
   };
   return Object.entries({ ...options, ...size, clients })
     .filter(([, value]) => value !== undefined)
-    .reduce((text, [name, value]) => `${text} --${name} ${value}`, 'ringkeep chaos');
+    .reduce(
+      (text, [name, value]) => `${text} --${name} ${value}`,
+      `ringkeep chaos${flags.etcd ? ' --etcd' : ''}`,
+    );
 }
 
 /** A fault of the list, and why it is not possible; empty: it is. */
@@ -124,14 +136,17 @@ async function list(offers: readonly Offer<never>[]): Promise<void> {
 
 /** A cluster of the run's own. */
 async function ownStage(flags: ChaosFlags): Promise<Stage<ProcessCluster>> {
-  const { nodes, partitions, keep } = flags;
+  const { nodes, partitions, keep, etcd } = flags;
   const size = { nodes, partitions, replicationFactor: Math.min(flags.replicationFactor, nodes) };
-  const offers = DRIVERS.map((driver) => {
+  const offers = [...DRIVERS, ...ZONE_DRIVERS].map((driver) => {
     const { replicationFactor } = size;
-    const lack = driver.missing({ nodes: Array.from({ length: nodes }), replicationFactor }) ?? '';
+    const lack =
+      !etcd && ZONE_DRIVERS.includes(driver)
+        ? 'needs --etcd'
+        : (driver.missing({ nodes: Array.from({ length: nodes }), replicationFactor, isZoned: etcd }) ?? '');
     return { ...driver, lack, driver: lack === '' ? driver : null };
   });
-  const prepare = (seed: number) => ownTarget({ ...size, seed, keep });
+  const prepare = (seed: number) => ownTarget({ ...size, seed, keep, etcd });
   return { offers, prepare, usual: null, leave: () => {} };
 }
 
@@ -140,7 +155,7 @@ async function runningStage(url: string): Promise<Stage<RunningCluster>> {
   const cluster = await RunningCluster.attach(url).catch((error: unknown) => {
     throw error instanceof RingkeepError ? unreachable(url, error) : error;
   });
-  const offers = DRIVERS.map(({ kind, family, text }) => {
+  const offers = [...DRIVERS, ...ZONE_DRIVERS].map(({ kind, family, text }) => {
     const driver = RUNNING_DRIVERS.find((each) => each.kind === kind) ?? null;
     if (driver === null) return { kind, family, text, lack: 'needs a cluster of its own', driver };
     const lack = driver.missing(cluster) ?? '';
@@ -171,7 +186,12 @@ async function inject<C extends ChaosCluster>(stage: Stage<C>, flags: ChaosFlags
       mixed: flags.mixed === undefined ? mixed : flags.mixed / 100,
       ...(flags.together === undefined ? {} : { together: flags.together }),
       clients: flags.clients,
-      paceMs: PACE_MS,
+      paceMs: flags.etcd ? ZONES_PACE_MS : PACE_MS,
+      zones: flags.etcd,
+      tuning: {
+        slack: flags.slack ?? 1,
+        ...(flags.outageSeconds && { outageMs: flags.outageSeconds * 1_000 }),
+      },
       signal: stop.signal,
       on: (event: ChaosEvent) =>
         void process.stderr.write(flags.json ? `${toJson(event)}\n` : `${eventLine(event)}\n`),

@@ -7,6 +7,7 @@ import {
   OwnRecovery,
   type ProcessCluster,
   prepareProcesses,
+  prepareZones,
   type Target,
 } from './cluster/index.ts';
 import { equalReplicas } from './compare-replicas.ts';
@@ -32,6 +33,8 @@ export interface OwnOptions extends ClusterSize {
   readonly seed: number;
   /** Keeps the data and the logs. */
   readonly keep: boolean;
+  /** In three zones, with two routers and etcd. */
+  readonly etcd?: boolean;
 }
 
 class OwnTarget implements Target<ProcessCluster> {
@@ -66,7 +69,7 @@ class OwnTarget implements Target<ProcessCluster> {
   async end(broken: boolean): Promise<string> {
     await this.cluster.stop({ keep: this.#keep || broken });
     if (this.#keep || !broken) return '';
-    for (const process of this.cluster.processes) await process.wipe();
+    for (const process of [...this.cluster.processes, ...this.cluster.etcd]) await process.wipe();
     return `the logs of its processes are in ${this.directory}`;
   }
 }
@@ -85,7 +88,7 @@ export async function ownTarget(options: OwnOptions): Promise<Target<ProcessClus
     keep,
     nodeFlags: NODE_FLAGS,
   };
-  const cluster = await prepareProcesses(shape);
+  const cluster = await (options.etcd === true ? prepareZones(shape) : prepareProcesses(shape));
   for (const process of [...cluster.processes, ...cluster.spares])
     process.surround(({ file, args, env }) => ({ file, args: ['--import', STALL_HOOK, ...args], env }));
   return new OwnTarget(cluster, options);

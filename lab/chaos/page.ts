@@ -4,6 +4,7 @@
  */
 import { type CheckReport, renderIllegal, renderOperations } from '../check/index.ts';
 import { type Band, drawChart, escapeHtml, type Mark, renderPage } from '../report/index.ts';
+import { AS_RULING, boundCells } from './bounds.ts';
 import type { PhaseFigures } from './figures.ts';
 import type { ChaosSummary, Quantiles } from './summary.ts';
 
@@ -14,6 +15,7 @@ const COLOURS: Readonly<Record<string, number>> = {
   clock: 4,
   limits: 5,
   clients: 3,
+  availability: 2,
 };
 const CLASSES = { held: 'ok', broken: 'illegal', 'not exercised': 'faint' } as const;
 /** More marks than that hide the lines. */
@@ -57,6 +59,21 @@ function rulings({ rulings: all }: ChaosSummary): string {
       ];
     }),
   );
+}
+
+function bounds({ bounds: all = [] }: ChaosSummary): string[] {
+  if (all.length === 0) return [];
+  const rows = all.map((bound) => {
+    const [what, measured, required, result, remarks] = boundCells(bound);
+    const judged = `<span class="${CLASSES[AS_RULING[bound.result]]}">${result}</span>`;
+    return [
+      `${bound.round}`,
+      ...[bound.kind, what, measured, required].map(escapeHtml),
+      judged,
+      escapeHtml(remarks),
+    ];
+  });
+  return ['<h2>Bounds</h2>', table(['round', 'fault', 'bound', 'measured', 'required', 'result', ''], rows)];
 }
 
 function bandsOf({ faults, from }: ChaosSummary): Band[] {
@@ -185,6 +202,7 @@ export function renderChaos(summary: ChaosSummary, check: Pick<CheckReport, 'key
     ${totals.operations.toLocaleString('en')} operations on ${totals.histories} keys, ${totals.failed} not applied,
     ${totals.unknown} unknown; ${totals.faults} faults in ${totals.rounds} rounds; ${totals.leaderChanges} changes of leaders.</p>`,
     rulings(summary),
+    ...bounds(summary),
     '<h2>Course</h2>',
     '<p class="faint">Shaded: faults, by what they are done to; their names are in the tooltips. Dashed: partitions have other leaders; where that happened too often to be marked, the upper chart says how often.</p>',
     charts(summary),

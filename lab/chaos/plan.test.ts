@@ -62,6 +62,12 @@ describe('a plan', () => {
     expect([most(), most(2), most(5)]).toEqual([3, 2, 5]);
   });
 
+  it('puts nothing beside a kind that has to be alone', () => {
+    const rounds = take(200, 3, 1, [...KINDS, { kind: 'zone-cut', alone: true }]);
+    const its = rounds.filter(({ kinds }) => kinds.includes('zone-cut'));
+    expect(new Set(its.map(({ kinds }) => kinds.length))).toEqual(new Set([1]));
+  });
+
   it('goes on with one kind alone', () => {
     expect(take(3, 1, 1, [{ kind: 'kill' }]).map(({ kinds }) => kinds)).toEqual([
       ['kill'],

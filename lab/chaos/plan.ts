@@ -10,6 +10,7 @@ export interface PlannedKind {
   readonly kind: string;
   readonly destroys?: boolean;
   readonly group?: string;
+  readonly alone?: boolean;
 }
 
 /** Faults that are on at the same time. */
@@ -122,6 +123,7 @@ function between(random: Random, [least, more]: readonly [number, number]): numb
 }
 
 function excludes(one: PlannedKind, other: PlannedKind): boolean {
+  if (one.alone === true || other.alone === true) return true;
   if (one.destroys === true && other.destroys === true) return true;
   return one.group !== undefined && one.group === other.group;
 }

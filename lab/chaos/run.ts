@@ -9,6 +9,7 @@ import { RingkeepError } from '#src/common/errors.ts';
 import type { HistoryEvent } from '#src/common/history.ts';
 import { createRandom } from '#src/common/random.ts';
 import { type CheckReport, checkHistory } from '../check/index.ts';
+import type { Demanding } from './bounds.ts';
 import type { ChaosCluster, ClusterSize, Target } from './cluster/index.ts';
 import {
   type ActiveFault,
@@ -16,6 +17,7 @@ import {
   type FaultDriver,
   LONG_KEY,
   type PossibleFault,
+  type Tuning,
   UNMET,
 } from './faults/index.ts';
 import { gapsOf, HASTY, longestIn, underAnyClock, type Window } from './figures.ts';
@@ -24,6 +26,8 @@ import { type Paces, planRounds, type Round } from './plan.ts';
 import {
   Bank,
   Counters,
+  CROWD,
+  Crowd,
   Duplicates,
   EarlyWrites,
   HotKeys,
@@ -56,6 +60,9 @@ export interface ChaosOptions<C extends ChaosCluster> {
   readonly clients: number;
   readonly paceMs: number;
   readonly paces?: Paces;
+  /** The cluster is in zones: every client is kept at work, and bounds are judged. */
+  readonly zones?: boolean;
+  readonly tuning?: Tuning;
   /** Ends the run early, in good order. */
   readonly signal?: AbortSignal;
   /** Told about what happens, as it does. */
@@ -104,7 +111,7 @@ export interface FaultRecord {
 
 /** All that a run has shown. */
 export interface ChaosRun {
-  readonly options: Pick<ChaosOptions<never>, 'seed' | 'seconds' | 'mixed' | 'clients' | 'paceMs'> &
+  readonly options: Pick<ChaosOptions<never>, 'seed' | 'seconds' | 'mixed' | 'clients' | 'paceMs' | 'zones'> &
     ClusterSize;
   /** µs of the history's clock. */
   readonly whole: Window;
@@ -124,6 +131,11 @@ export interface ChaosRun {
   readonly uncompared: number;
   /** Faults that could not be injected, by kind. */
   readonly skipped: Readonly<Record<string, number>>;
+  /** Faults that have demanded something, and kinds of those that have bounds and could not be injected or confirmed. */
+  readonly demanding: readonly Demanding[];
+  readonly unbounded: readonly string[];
+  /** Whether one lane alone writes a key, again and again. */
+  isProbed(key: string): boolean;
 }
 
 /** A round is given up as not recovered from after this, ms. */
@@ -156,14 +168,14 @@ interface Scrubbed {
 const NOT_SCRUBBED: Scrubbed = { bad: 0, text: '' };
 
 /** Resolves with what shows that a fault took effect, or why nothing does. */
-async function proofOf({ confirmed }: ActiveFault): Promise<{ proof: string; problem: string }> {
+async function proofOf({ confirmed, lastsMs = 0 }: ActiveFault): Promise<{ proof: string; problem: string }> {
   const known = confirmed.then(
     (proof) => ({ proof, problem: '' }),
     (error: unknown) => ({ proof: '', problem: String(error) }),
   );
   const late = new AbortController();
-  const nothing = { proof: '', problem: `nothing is known after ${PROOF_MS} ms` };
-  const open = delay(PROOF_MS, nothing, { signal: late.signal }).catch(() => nothing);
+  const nothing = { proof: '', problem: `nothing is known after ${PROOF_MS + lastsMs} ms` };
+  const open = delay(PROOF_MS + lastsMs, nothing, { signal: late.signal }).catch(() => nothing);
   try {
     return await Promise.race([known, open]);
   } finally {
@@ -179,6 +191,7 @@ class Run<C extends ChaosCluster> {
   readonly early = new EarlyWrites();
   readonly workloads: readonly Workload[];
   readonly faults: FaultRecord[] = [];
+  readonly demanding: Demanding[] = [];
   minorityProbes = 0;
   plannedRounds = 0;
   floodRequests = 0;
@@ -214,9 +227,10 @@ class Run<C extends ChaosCluster> {
       new Bank(),
       new Watchers(),
       new Observers(),
-      new Probes(),
+      new Probes(options.zones === true ? paceMs : undefined),
       new Duplicates(),
       this.early,
+      ...(options.zones === true ? [new Crowd()] : []),
     ];
   }
 
@@ -249,7 +263,8 @@ class Run<C extends ChaosCluster> {
   async #round(number: number, { kinds, holdMs, seed }: Round): Promise<boolean> {
     const { cluster, size, keyspace } = this.target;
     const random = createRandom(seed);
-    const context = { cluster, random, holdMs, partitions: size.partitions, keyspace };
+    const { tuning } = this.options;
+    const context = { cluster, random, holdMs, partitions: size.partitions, keyspace, tuning };
     const drivers = kinds.map((kind) => this.options.drivers.find((driver) => driver.kind === kind)!);
     try {
       for (const driver of drivers) {
@@ -265,9 +280,11 @@ class Run<C extends ChaosCluster> {
   }
 
   async #inject(number: number, driver: PossibleFault<C>, context: FaultContext<C>): Promise<void> {
-    const from = nowUs();
+    let from: number;
     let active: ActiveFault;
     try {
+      await driver.prepare?.(context);
+      from = nowUs();
       active = await driver.inject(context);
     } catch (error) {
       // Beside another fault it may not be possible: the node that it would hit is down.
@@ -328,6 +345,7 @@ class Run<C extends ChaosCluster> {
         readGapMs: 0,
       };
       this.faults.push(fault);
+      if (active.demands !== undefined) this.demanding.push({ ...fault, demands: active.demands });
       this.#say({ event: 'over', round: number, fault });
     }
     return wholeMs !== null;
@@ -497,6 +515,8 @@ export async function runChaos<C extends ChaosCluster>(
     if (left !== '') options.on?.({ event: 'left', text: left });
   }
   const { whole, monitor } = shown;
+  const isOpen = (kind: string): boolean =>
+    kind in run.skipped || run.faults.some((fault) => fault.kind === kind && fault.proof === '');
   return {
     options: { ...options, ...target.size },
     whole,
@@ -512,5 +532,8 @@ export async function runChaos<C extends ChaosCluster>(
     floodRefused: run.floodRefused,
     uncompared: run.uncompared,
     skipped: run.skipped,
+    demanding: run.demanding,
+    unbounded: options.drivers.filter(({ alone, kind }) => alone && isOpen(kind)).map(({ kind }) => kind),
+    isProbed: (key) => key.startsWith(`${PROBE_WRITES}-`) || key.startsWith(`${CROWD}-`),
   };
 }

@@ -5,6 +5,7 @@
 
 import type { HistoryEvent } from '#src/common/history.ts';
 import type { Illegal, ShownOperations } from '../check/index.ts';
+import { type Bound, boundsOf, ruleOnBounds } from './bounds.ts';
 import {
   boundlessMemory,
   illegalHistories,
@@ -65,6 +66,8 @@ export interface ChaosSummary {
   readonly partitions: number;
   readonly replicationFactor: number;
   readonly rulings: readonly Ruling[];
+  /** What faults have demanded, measured; only of a cluster in zones. */
+  readonly bounds?: readonly Bound[];
   readonly totals: {
     readonly operations: number;
     readonly succeeded: number;
@@ -201,13 +204,25 @@ function failingOf(
   });
 }
 
+/** Measures what faults demand. `rulings`: on the guarantees. */
+function boundsIn({ demanding, history, monitor, isProbed }: ChaosRun, rulings: readonly Ruling[]): Bound[] {
+  const lost = rulings
+    .filter(({ guarantee }) => guarantee === 'G1' || guarantee === 'G2')
+    .flatMap(({ breaches }) => breaches.map(({ key, text }) => key ?? text));
+  return boundsOf(demanding, { history, standstills: monitor.standstills, isProbed, lost });
+}
+
 /** Returns a run in figures. */
 export function summarize(run: ChaosRun): ChaosSummary {
   const { options, whole, faults, history, check, monitor } = run;
   const rulings = ruleOn(evidenceOf(run));
+  const bounds = options.zones === true ? boundsIn(run, rulings) : null;
+  if (bounds !== null) rulings.push(ruleOnBounds(bounds, run.unbounded));
   const broken = rulings.some(({ result }) => result === 'broken');
-  // What the checker could not decide is not a pass.
-  const held = check.result !== 'unknown' && rulings.some(({ result }) => result === 'held');
+  // What the checker could not decide is not a pass, and neither is a bound that was not tried or decided.
+  const isOpen = run.unbounded.length > 0 || bounds?.some(({ result }) => result === 'undecided');
+  const isDecided = check.result !== 'unknown' && isOpen !== true;
+  const held = isDecided && rulings.some(({ result }) => result === 'held');
   const windows: Window[] = faults.map(({ window }) => window);
   const results = history.map(({ output }) => output?.result ?? 'unknown');
   return {
@@ -218,6 +233,7 @@ export function summarize(run: ChaosRun): ChaosSummary {
     partitions: options.partitions,
     replicationFactor: options.replicationFactor,
     rulings,
+    ...(bounds && { bounds }),
     totals: {
       operations: history.length,
       succeeded: results.filter((result) => result === 'ok').length,

@@ -1,5 +1,6 @@
 /** A run as text for a terminal: a line for each event while it goes on, and the verdict at its end. */
 import { aligned } from '../report/index.ts';
+import { AS_RULING, boundCells } from './bounds.ts';
 import type { ChaosEvent } from './run.ts';
 import type { ChaosSummary, Quantiles } from './summary.ts';
 
@@ -24,6 +25,12 @@ function standstills({ standstillMs: { count, max } }: ChaosSummary): string[] {
   return [
     `this program itself stood still ${count} times, for ${max.toFixed(0)} ms at most: not counted as away`,
   ];
+}
+
+function bounds({ bounds: all = [] }: ChaosSummary): string[] {
+  if (all.length === 0) return [];
+  const rows = all.map((bound) => [`${MARKS[AS_RULING[bound.result]]} ${bound.kind}`, ...boundCells(bound)]);
+  return [...aligned([['fault', 'bound', 'measured', 'required', '', ''], ...rows]), ''];
 }
 
 /** Returns the verdict as lines for people. */
@@ -54,6 +61,7 @@ export function verdictLines(summary: ChaosSummary, repeat: string): string[] {
   return [
     ...aligned([head, ...rows, quiet]),
     '',
+    ...bounds(summary),
     ...aligned(
       rulings.map(({ guarantee, title, result, reason }) => [
         `${MARKS[result]} ${guarantee}`,

@@ -56,7 +56,10 @@ export interface Ruling {
   readonly breaches: readonly Breach[];
 }
 
-const TITLES: Readonly<Record<Guarantee, string>> = {
+/** Bounds are ruled on in bounds.ts, and only where the cluster has some. */
+export type General = Exclude<Guarantee, 'bounds'>;
+
+const TITLES: Readonly<Record<General, string>> = {
   G1: 'Durability',
   G2: 'Linearizability',
   G3: 'Leader acknowledgements',
@@ -90,7 +93,7 @@ function check({ check: { result, operations, keys }, faults }: Evidence): Exerc
   return { by: `${of(operations, 'operations')} on ${of(keys.length, 'keys')} are checked` };
 }
 
-const EXERCISES: Readonly<Record<Guarantee, (evidence: Evidence) => Exercise>> = {
+const EXERCISES: Readonly<Record<General, (evidence: Evidence) => Exercise>> = {
   G1: ({ exercised, faults }) => {
     const hits = faults.filter(({ family }) => family !== 'clients' && family !== 'clock');
     if (hits.length === 0) return { not: 'no fault that could unseat a leader or end a process' };
@@ -197,7 +200,7 @@ const EXERCISES: Readonly<Record<Guarantee, (evidence: Evidence) => Exercise>> =
 export function ruleOn(all: Evidence): Ruling[] {
   const evidence = { ...all, faults: all.faults.filter(({ confirmed }) => confirmed) };
   const none = evidence.faults.length === 0 ? { not: 'no fault has shown that it took effect' } : null;
-  return (Object.keys(TITLES) as Guarantee[]).map((guarantee) => {
+  return (Object.keys(TITLES) as General[]).map((guarantee) => {
     const breaches = evidence.breaches.filter((breach) => breach.guarantee === guarantee);
     const exercise = none ?? EXERCISES[guarantee](evidence);
     const title = TITLES[guarantee];

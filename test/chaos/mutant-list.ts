@@ -2,7 +2,7 @@
  * Deliberate bugs that a run of `ringkeep chaos` must catch: one for each line of its report, taken from test/mutants/.
  * They are in what is tested, nodes, router and client, and not in what tests it.
  */
-import type { Guarantee } from '../../lab/chaos/workload/workbench.ts';
+import type { General } from '../../lab/chaos/verdict.ts';
 import { theOne } from '../mutants/edits.ts';
 import { MUTANTS } from '../mutants/list.ts';
 import type { Bug } from '../mutants/mutant.ts';
@@ -24,7 +24,7 @@ function named(name: string): Bug {
 }
 
 /** By the line of the report that has to say `broken`. */
-export const CHAOS_MUTANTS: Readonly<Record<Guarantee, ChaosMutant>> = {
+export const CHAOS_MUTANTS: Readonly<Record<General, ChaosMutant>> = {
   G1: {
     bug: named('a write is acknowledged at quorum when its leader has it'),
     faults: 'split-one',

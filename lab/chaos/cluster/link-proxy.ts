@@ -188,7 +188,7 @@ export class LinkProxy {
     this.#target = target;
     this.there = there;
     this.back = back;
-    this.#server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => this.#accept(socket));
+    this.#server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => this.accept(socket));
   }
 
   /** Connections that go through it. */
@@ -204,7 +204,8 @@ export class LinkProxy {
     });
   }
 
-  #accept(near: Socket): void {
+  /** Takes a connection, also one that has come in elsewhere. */
+  accept(near: Socket): void {
     // Both ends see it open, also while the flows are cut: nothing that is said on it arrives then. A network would not let it open either
     // (kernel-links.ts).
     const far = dial({ ...this.#target, allowHalfOpen: true, noDelay: true });

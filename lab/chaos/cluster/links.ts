@@ -1,6 +1,7 @@
 /**
  * The network between the processes of a chaos run: a proxy for every pair of which one dials the other, and the flows
- * between every two of them. Nodes dial nodes and the router, the router dials nodes; clients are not behind it.
+ * between every two of them. Nodes dial nodes and routers, and routers dial nodes. Clients are behind links only in a cluster
+ * in zones (zones.ts).
  * INVARIANT: `heal` leaves every flow as it was at the start.
  */
 import { assert } from '#src/common/errors.ts';
@@ -20,37 +21,41 @@ export interface Endpoint {
   readonly address: string;
 }
 
+/** Returns every direction between two of these. */
+export function everyWay(ends: readonly { readonly name: string }[]): Way[] {
+  const names = ends.map(({ name }) => name);
+  return names.flatMap((from) => names.filter((to) => to !== from).map((to) => ({ from, to })));
+}
+
 /** The flows and proxies of one cluster. */
 export class Links {
-  readonly names: readonly string[];
   readonly #flows = new Map<string, Flow>();
   readonly #proxies = new Map<string, { readonly proxy: LinkProxy; readonly port: number }>();
 
   private constructor(
     endpoints: readonly Endpoint[],
-    router: string,
-    ports: Iterator<number>,
+    dials: readonly Way[],
+    ports: readonly number[],
     random: Random,
   ) {
-    this.names = endpoints.map(({ name }) => name);
-    for (const from of this.names)
-      for (const to of this.names)
-        if (from !== to) this.#flows.set(key(from, to), new Flow(from, to, random));
-    for (const from of this.names) {
-      for (const { name: to, address } of endpoints) {
-        if (from === to || (from === router && to === router)) continue;
-        const { host, port } = parseAddress(address);
-        const proxy = new LinkProxy({ host, port }, this.flow(from, to), this.flow(to, from));
-        const next = ports.next();
-        assert(next.done !== true, 'a port for every link');
-        this.#proxies.set(key(from, to), { proxy, port: next.value });
-      }
+    assert(ports.length >= dials.length, 'a port for every link');
+    for (const { from, to } of [...dials, ...dials.map(({ from, to }) => ({ from: to, to: from }))])
+      this.#flows.set(key(from, to), new Flow(from, to, random));
+    for (const [at, { from, to }] of dials.entries()) {
+      const { host, port } = parseAddress(endpoints.find(({ name }) => name === to)!.address);
+      const proxy = new LinkProxy({ host, port }, this.flow(from, to), this.flow(to, from));
+      this.#proxies.set(key(from, to), { proxy, port: ports[at]! });
     }
   }
 
-  /** Puts a proxy in the place of every link. `ports`: enough free ones. Rejects with the error of the system. */
-  static async open(endpoints: readonly Endpoint[], router: string, ports: readonly number[], seed: number) {
-    const links = new Links(endpoints, router, ports.values(), createRandom(seed));
+  /** Puts a proxy in the place of every link. `dials`: who dials whom. `ports`: a free one for each. Rejects with the error of the system. */
+  static async open(
+    endpoints: readonly Endpoint[],
+    dials: readonly Way[],
+    ports: readonly number[],
+    seed: number,
+  ) {
+    const links = new Links(endpoints, dials, ports, createRandom(seed));
     try {
       await Promise.all([...links.#proxies.values()].map(({ proxy, port }) => proxy.listen(port)));
       return links;

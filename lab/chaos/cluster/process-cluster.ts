@@ -1,5 +1,5 @@
 /**
- * A cluster of real processes for what kills them: one router and N nodes, started directly and not under `ringkeep up`, so that
+ * A cluster of real processes for what kills them: routers and nodes, started directly and not under `ringkeep up`, so that
  * the caller alone decides when a dead process comes back. Ports are fixed for the life of the cluster, so that a restarted
  * process is found where it was. Data and logs live in a directory of their own.
  * INVARIANT: all of its processes are gone after `stop`, and also when the own process dies, however it does (watchdog.ts).
@@ -7,8 +7,10 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '#src/common/errors.ts';
 import type { Topology } from '#src/common/topology.ts';
+import type { RouterFigures } from '#src/router/index.ts';
 import { grpcConnector } from '#src/wire/dial/index.ts';
 import {
   type HashReply,
@@ -19,16 +21,20 @@ import {
   type ScrubReply,
   type StatusReply,
 } from '#src/wire/protocol/index.ts';
+import { leaderAmong } from './etcd.ts';
 import { missingIn } from './health.ts';
-import { Links } from './links.ts';
-import { ClusterProcess, eventually, freePort, HEALTHY_MS, HOST } from './process.ts';
+import { everyWay, Links } from './links.ts';
+import { ClusterProcess, eventually, freePort, HEALTHY_MS, HOST, STEP_MS } from './process.ts';
 import type { ChaosCluster } from './target.ts';
 import { Watchdog } from './watchdog.ts';
+import type { Zones } from './zones.ts';
 
 const STATUS_TIMEOUT_MS = 2_000;
+/** A router is given so long before the others are asked too, and is not asked more often: each question costs a connection, ms. */
+const LOOK_MS = 100;
 const ROUTER = 'router';
 /** Metrics and health, on any port. */
-const HTTP = ['--http-listen', `${HOST}:0`];
+export const HTTP = ['--http-listen', `${HOST}:0`];
 
 /** What a cluster is made of. */
 export interface ClusterShape {
@@ -55,51 +61,78 @@ export function ledBy(topology: Topology, node: string): number[] {
   return topology.records.filter(({ leader }) => leader?.node === node).map(({ partition }) => partition);
 }
 
-/** A router and its nodes. */
+/** What a cluster is put together from. */
+export interface ClusterParts
+  extends Pick<
+    ProcessCluster,
+    'directory' | 'routers' | 'nodes' | 'spares' | 'links' | 'zones' | 'replicationFactor'
+  > {
+  readonly keep: boolean;
+}
+
+/** What a router says of itself, without asking the controller. */
+export interface RouterView extends RouterFigures {
+  readonly isController: boolean;
+  readonly status: StatusReply;
+}
+
+/** Routers and their nodes. */
 export class ProcessCluster implements ChaosCluster {
   readonly directory: string;
   readonly oneMachine = true;
-  readonly router: ClusterProcess;
+  /** One, but for a cluster in zones. */
+  readonly routers: readonly ClusterProcess[];
   readonly nodes: ClusterProcess[];
   /** Nodes that may join. */
   readonly spares: ClusterProcess[];
   /** The links between its processes; null: they dial each other. */
   readonly links: Links | null;
+  /** Null: it has none, and its router has the topology store. */
+  readonly zones: Zones | null;
   readonly replicationFactor: number;
   readonly #watchdog: Watchdog;
+  #controller: ClusterProcess;
 
-  constructor(
-    directory: string,
-    router: ClusterProcess,
-    nodes: readonly ClusterProcess[],
-    spares: readonly ClusterProcess[],
-    links: Links | null,
-    replicationFactor: number,
-    keep: boolean,
-  ) {
-    this.directory = directory;
-    this.router = router;
-    this.nodes = [...nodes];
-    this.spares = [...spares];
-    this.links = links;
-    this.replicationFactor = replicationFactor;
-    this.#watchdog = new Watchdog(directory, keep);
-    for (const process of [...this.processes, ...spares])
+  constructor(parts: ClusterParts) {
+    this.directory = parts.directory;
+    this.routers = parts.routers;
+    this.nodes = [...parts.nodes];
+    this.spares = [...parts.spares];
+    this.links = parts.links;
+    this.zones = parts.zones;
+    this.replicationFactor = parts.replicationFactor;
+    this.#controller = parts.routers[0]!;
+    this.#watchdog = new Watchdog(parts.directory, parts.keep);
+    for (const process of [...this.processes, ...this.spares, ...this.etcd])
       process.onStart = (pid) => this.#watchdog.watch(pid);
   }
 
-  /** For `connect`: through the router. */
+  /** The router that was the controller when a status was last asked for. */
+  get router(): ClusterProcess {
+    return this.#controller;
+  }
+
+  /** The members of its etcd, if it has one. */
+  get etcd(): Zones['etcd'] {
+    return this.zones?.etcd ?? [];
+  }
+
+  /** For `connect`: through a router. */
   get url(): string {
-    return `ringkeep://${this.router.address}`;
+    return `ringkeep://${this.routers.map((router) => this.#forClients(router)).join(',')}`;
   }
 
   /** For `connect` with mode `direct`, and for sessions of one's own; also of nodes that may join. */
   get nodeAddresses(): string[] {
-    return [...this.nodes, ...this.spares].map(({ address }) => address);
+    return [...this.nodes, ...this.spares].map((node) => this.#forClients(node));
+  }
+
+  #forClients({ name, address }: ClusterProcess): string {
+    return this.zones?.clientAddress(name) ?? address;
   }
 
   get processes(): readonly ClusterProcess[] {
-    return [this.router, ...this.nodes];
+    return [...this.routers, ...this.nodes];
   }
 
   get journals(): readonly ClusterProcess[] {
@@ -155,9 +188,39 @@ export class ProcessCluster implements ChaosCluster {
     );
   }
 
-  /** Status as `from` (default: the router) tells it. */
-  status(from: ClusterProcess = this.router): Promise<StatusReply> {
-    return grpcConnector.adminStatus(from.address, makeHello({ role: 'client' }), STATUS_TIMEOUT_MS);
+  /** Status as `from` tells it. Default: the controller, and while there is none, any router. */
+  status(from?: ClusterProcess): Promise<StatusReply> {
+    if (from === undefined && this.routers.length > 1) return this.#statusOfRouters();
+    const { address } = from ?? this.router;
+    return grpcConnector.adminStatus(address, makeHello({ role: 'client' }), STATUS_TIMEOUT_MS);
+  }
+
+  async #statusOfRouters(): Promise<StatusReply> {
+    const last = this.viewOf(this.#controller);
+    const soon = await Promise.race([last.catch(() => null), delay(LOOK_MS, null)]);
+    if (soon?.isController === true) return soon.status;
+    const views = this.routers.map((router) => (router === this.#controller ? last : this.viewOf(router)));
+    const claims = views.map(async (view, at) => ((await view).isController ? at : Promise.reject()));
+    const at = await Promise.any(claims).catch(() => null);
+    if (at === null) return (await Promise.any(views).catch(() => views[0]!)).status;
+    this.#controller = this.routers[at]!;
+    return (await views[at]!).status;
+  }
+
+  /** Asks a router as another router would, so that it answers for itself. Rejects with RingkeepError. */
+  async viewOf({ address }: ClusterProcess): Promise<RouterView> {
+    const status = await grpcConnector.adminStatus(address, makeHello({ role: 'router' }), STATUS_TIMEOUT_MS);
+    const figures = JSON.parse(status.json) as RouterFigures;
+    const isController = figures.routers.some(({ id, controller }) => controller && id === figures.id);
+    return { ...figures, isController, status };
+  }
+
+  /** Resolves when a router says that it is the controller. Rejects with RingkeepError NOT_READY. */
+  async whenController(router: ClusterProcess): Promise<void> {
+    const probe = async (): Promise<true | null> =>
+      (await this.viewOf(router).catch(() => null))?.isController || delay(LOOK_MS, null);
+    await eventually(`${router.name} as the controller`, probe, STEP_MS);
+    this.#controller = router;
   }
 
   /** The protocol version that a process speaks with this one, as its welcome says. Rejects with RingkeepError. */
@@ -197,6 +260,7 @@ export class ProcessCluster implements ChaosCluster {
 
   /** Starts every process that does not run. */
   async start(): Promise<void> {
+    for (const member of this.etcd) member.start();
     await Promise.all(this.processes.filter(({ running }) => !running).map((process) => process.start()));
   }
 
@@ -226,7 +290,9 @@ export class ProcessCluster implements ChaosCluster {
   async #ifHealthy(missing: (text: string) => null): Promise<Topology | null> {
     let replies: StatusReply[];
     try {
-      replies = await Promise.all(this.processes.map((process) => this.status(process)));
+      replies = await Promise.all([this.status(), ...this.nodes.map((node) => this.status(node))]);
+      const lack = this.zones === null ? null : await this.#missingInControl();
+      if (lack !== null) return missing(lack);
     } catch (error) {
       return missing(String(error));
     }
@@ -245,10 +311,22 @@ export class ProcessCluster implements ChaosCluster {
     return lack === null ? topology : missing(lack);
   }
 
+  /** What is missing until all of etcd has a leader, and every router reaches it and is known to the one controller; null: nothing. */
+  async #missingInControl(): Promise<string | null> {
+    if ((await leaderAmong(this.etcd)) === null) return 'a leader of all members of etcd';
+    const views = await Promise.all(this.routers.map((router) => this.viewOf(router)));
+    if (views.filter(({ isController }) => isController).length !== 1) return 'one controller';
+    const knowsAll = ({ routers }: RouterView): boolean =>
+      this.routers.every(({ pid }) => routers.some((told) => told.pid === pid));
+    const lost = views.find((view) => view.storeTrouble !== '' || !knowsAll(view));
+    return lost === undefined ? null : `${lost.id}: ${lost.storeTrouble || 'it does not know all routers'}`;
+  }
+
   /** Kills everything and removes the directory, unless it is to be kept. */
   async stop({ keep = false } = {}): Promise<void> {
     // A stopped (SIGSTOP) process takes SIGKILL as well.
     await Promise.all(this.processes.map((process) => process.kill('SIGKILL')));
+    await this.zones?.stop();
     this.links?.close();
     this.#watchdog.release();
     if (!keep) await rm(this.directory, { recursive: true, force: true });
@@ -269,7 +347,7 @@ export async function prepareProcesses(shape: ClusterShape = {}): Promise<Proces
   const links =
     linkPorts === 0
       ? null
-      : await Links.open(endpoints, ROUTER, [...ports].slice(names.length), shape.seed ?? 1);
+      : await Links.open(endpoints, everyWay(endpoints), [...ports].slice(names.length), shape.seed ?? 1);
   const dialled = (from: string, to: string): string =>
     links?.address(from, to) ?? endpoints.find(({ name }) => name === to)!.address;
   const others = (from: string): string[] =>
@@ -291,13 +369,8 @@ export async function prepareProcesses(shape: ClusterShape = {}): Promise<Proces
       ...(shape.nodeFlags ?? []),
     ]);
   });
-  return new ProcessCluster(
-    directory,
-    router,
-    members.slice(0, nodes),
-    members.slice(nodes),
-    links,
-    replicationFactor,
-    shape.keep === true,
-  );
+  return new ProcessCluster({
+    ...{ directory, routers: [router], nodes: members.slice(0, nodes), spares: members.slice(nodes) },
+    ...{ links, zones: null, replicationFactor, keep: shape.keep === true },
+  });
 }

@@ -89,6 +89,8 @@ export class ClusterProcess {
   onOwnEnd: (how: string) => void = () => {};
   /** HOST:PORT of its metrics, of its last life; null: it has none. */
   http: string | null = null;
+  /** It is started in a session of its own. */
+  isDetached = false;
   readonly #args: readonly string[];
   readonly #surroundings = new Set<(launch: Launch) => Launch>();
   #child: ChildProcess | null = null;
@@ -137,7 +139,11 @@ export class ClusterProcess {
     let launch: Launch = { file: process.execPath, args, env: process.env };
     for (const change of this.#surroundings) launch = change(launch);
     const log = openSync(this.logPath, 'a');
-    const child = spawn(launch.file, launch.args, { stdio: ['pipe', 'pipe', log], env: launch.env });
+    const child = spawn(launch.file, launch.args, {
+      stdio: ['pipe', 'pipe', log],
+      env: launch.env,
+      detached: this.isDetached,
+    });
     closeSync(log);
     this.#child = child;
     child.on('exit', (code, signal) => {

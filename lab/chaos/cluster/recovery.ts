@@ -34,7 +34,7 @@ export class OwnRecovery implements Recovery {
 
   constructor(cluster: ProcessCluster) {
     this.#cluster = cluster;
-    for (const process of [...cluster.processes, ...cluster.spares]) {
+    for (const process of [...cluster.processes, ...cluster.spares, ...cluster.etcd]) {
       const { name } = process;
       process.onOwnEnd = (how) => void this.#ends.push({ name, how });
     }
@@ -77,6 +77,7 @@ export class OwnRecovery implements Recovery {
   }
 
   async #startAll(): Promise<void> {
+    for (const member of this.#cluster.etcd) member.start();
     const ended = this.#cluster.processes.filter(({ running }) => !running);
     await Promise.all(
       ended.map(async (process) => {

@@ -45,7 +45,15 @@ export interface ClusterSize {
 }
 
 /** What a fault is done to. */
-export type FaultFamily = 'links' | 'process' | 'disk' | 'clock' | 'limits' | 'clients' | 'members';
+export type FaultFamily =
+  | 'links'
+  | 'process'
+  | 'disk'
+  | 'clock'
+  | 'limits'
+  | 'clients'
+  | 'members'
+  | 'availability';
 
 /** What tells whether a fault explains the end of a process. */
 export interface FaultImpact {

@@ -79,7 +79,7 @@ async function whileDown(
     await revive(node);
     throw error;
   }
-  const witnesses = [node, cluster.router];
+  const witnesses = [node, ...cluster.routers];
   const before = await countOf(witnesses, events);
   const confirmed = eventually(
     `a notice of ${what}`,

@@ -1,5 +1,6 @@
 /** Every kind of fault that a run can inject without privileges, in the order in which they are listed; by what clusters. */
 
+import { LOSSES } from './availability.ts';
 import { CLIENT_FAULTS } from './clients.ts';
 import { CLOCK_FAULTS } from './clocks.ts';
 import { DIRECTORY_FAULTS } from './directories.ts';
@@ -11,6 +12,7 @@ import { PROCESS_FAULTS } from './processes.ts';
 import { RUNNING_PROCESS_FAULTS, type RunningDriver } from './running-processes.ts';
 import { SLOW_LINKS } from './slow-links.ts';
 import { SPLITS } from './splits.ts';
+import { STALE_CONTROL } from './stale-control.ts';
 import { UPGRADE_FAULTS } from './upgrades.ts';
 
 /** All of them, in a cluster of the run's own. */
@@ -26,6 +28,9 @@ export const DRIVERS: readonly FaultDriver[] = [
   ...LIMIT_FAULTS,
   ...MEMBER_FAULTS,
 ];
+
+/** Those that need a cluster in zones, with etcd. */
+export const ZONE_DRIVERS: readonly FaultDriver[] = [...LOSSES, ...STALE_CONTROL];
 
 /** Those that can be made in a cluster that runs already and belongs to somebody else. Each is among the others by its name. */
 export const RUNNING_DRIVERS: readonly RunningDriver[] = [...RUNNING_PROCESS_FAULTS, ...CLIENT_FAULTS];

@@ -25,7 +25,31 @@ export interface FaultContext<C extends ChaosCluster = ProcessCluster> {
   readonly partitions: number;
   /** Where abusive clients write. */
   readonly keyspace: string;
+  readonly tuning?: Tuning | undefined;
 }
+
+/** How a run departs from the times of faults that have bounds. */
+export interface Tuning {
+  /** How long etcd has no quorum, and the controller is paused, ms. */
+  readonly outageMs?: number;
+  /** Bounds on time are so many times as long. */
+  readonly slack: number;
+}
+
+/** What a fault requires of the cluster; ../bounds.ts measures it. Moments are µs of the history's clock. */
+export type Demand = { readonly what: string } & (
+  | /** Something has come about in time; `to` is null if it never has. */
+  { readonly of: 'time'; readonly limitMs: number; readonly from: number; readonly to: number | null }
+  /** There are no cases of something. */
+  | { readonly of: 'cases'; readonly cases: readonly string[] }
+  /** No operation fails, and none takes longer, while the fault is on; what comes after `until` does not count. */
+  | { readonly of: 'failures'; readonly until?: number }
+  | { readonly of: 'slowest'; readonly limitMs: number; readonly until?: number }
+  /** No client waits longer until a write of its is acknowledged. */
+  | { readonly of: 'writes'; readonly limitMs: number }
+  /** No acknowledged write is lost. */
+  | { readonly of: 'losses' }
+);
 
 /** What abusive clients were told. */
 export interface AbuseFacts {
@@ -45,6 +69,10 @@ export interface ActiveFault {
   readonly cutOff: readonly string[];
   /** Resolves with what shows that it took effect, within a minute or so whatever is on beside it. Rejects with RingkeepError NOT_READY if nothing does. */
   readonly confirmed: Promise<string>;
+  /** So much longer it takes to be confirmed, ms. */
+  readonly lastsMs?: number;
+  /** All are there once it is confirmed. */
+  readonly demands?: readonly Demand[];
   /** Ends it. Idempotent. */
   undo(): Promise<void>;
   /** Of abusive clients: ends them, and resolves with what they were told. */
@@ -56,6 +84,8 @@ export interface Size {
   readonly nodes: readonly unknown[];
   /** Voters of a partition; none: at least three. */
   readonly replicationFactor?: number;
+  /** It is in zones, with etcd. */
+  readonly isZoned?: boolean;
 }
 
 /** What is said of damage until somebody has found it. */
@@ -73,10 +103,14 @@ export interface FaultDriver<C extends ChaosCluster = ProcessCluster, S = Size> 
   readonly damages?: boolean;
   /** Of faults with the same one only one is on at a time: they would undo each other. */
   readonly group?: string;
+  /** No other fault is on beside it: it has bounds that hold for it alone. */
+  readonly alone?: boolean;
   /** It is a planned change: nothing may be lost by it, at any level. */
   readonly planned?: boolean;
   /** Why it is not possible with this machine or cluster; null: it is. */
   missing(cluster: S): string | null;
+  /** Waits for what it needs; that time is not the fault's. Rejects with RingkeepError. */
+  prepare?(context: FaultContext<C>): Promise<void>;
   inject(context: FaultContext<C>): Promise<ActiveFault>;
 }
 

@@ -122,7 +122,7 @@ const replace: FaultDriver = {
   group: 'members',
   planned: true,
   text: 'a node joins, and another one gives all of its replicas away and leaves for good',
-  missing: ANYWHERE,
+  missing: ({ isZoned }) => (isZoned === true ? 'it would leave a zone without a node' : null),
   inject: async (context) => {
     const { cluster } = context;
     const victim = await pickNode(context);

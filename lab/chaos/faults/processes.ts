@@ -66,7 +66,8 @@ const killRouter: FaultDriver = {
   group: 'restart',
   text: 'SIGKILL to the router, with the controller and the topology store',
   missing: ANYWHERE,
-  inject: ({ cluster }) => down([cluster.router], cluster.router.name, 'SIGKILL'),
+  inject: ({ cluster }) =>
+    down(cluster.routers, cluster.routers.map(({ name }) => name).join(' '), 'SIGKILL'),
 };
 
 const terminate: FaultDriver = {

@@ -4,7 +4,7 @@
  */
 
 import { quorumSize } from '#src/common/topology.ts';
-import type { Way } from '../cluster/index.ts';
+import { everyWay, type Way } from '../cluster/index.ts';
 import { ANYWHERE, type FaultContext, type FaultDriver, pickNode, pickSome } from './fault.ts';
 
 /** A split that was chosen. */
@@ -26,8 +26,7 @@ export interface SplitShape extends Pick<FaultDriver, 'kind' | 'text' | 'missing
 
 /** Returns every direction between two processes of a cluster. */
 export function allWays({ cluster }: Pick<FaultContext, 'cluster'>): Way[] {
-  const names = cluster.processes.map(({ name }) => name);
-  return names.flatMap((from) => names.filter((to) => to !== from).map((to) => ({ from, to })));
+  return everyWay(cluster.processes);
 }
 
 /** Returns the directions between a process and all others. */
@@ -44,11 +43,16 @@ function between(context: Choice, sides: readonly (readonly string[])[]): Way[] 
   });
 }
 
+function routersOf({ cluster }: Choice): string[] {
+  return cluster.routers.map(({ name }) => name);
+}
+
 function sidesApart(context: Choice, sides: readonly (readonly string[])[]): Split {
   const { cluster } = context;
   // Fewer nodes than that hold a quorum of no partition.
   const quorum = quorumSize(cluster.replicationFactor);
-  const nodesOf = (side: readonly string[]): string[] => side.filter((name) => name !== cluster.router.name);
+  const nodesOf = (side: readonly string[]): string[] =>
+    side.filter((name) => !routersOf(context).includes(name));
   const cutOff = sides.filter((side) => nodesOf(side).length < quorum).flatMap(nodesOf);
   return { target: sides.map((side) => side.join(' ')).join(' | '), cutOff, ways: between(context, sides) };
 }
@@ -72,7 +76,7 @@ const one: SplitShape = {
   missing: ANYWHERE,
   choose: async (context) => {
     const { name } = await pickNode(context);
-    return sidesApart(context, [[name], [...without(context, [name]), context.cluster.router.name]]);
+    return sidesApart(context, [[name], [...without(context, [name]), ...routersOf(context)]]);
   },
 };
 
@@ -82,7 +86,7 @@ const majority: SplitShape = {
   missing: ANYWHERE,
   choose: async (context) => {
     const few = await minorityOf(context);
-    return sidesApart(context, [few, [...without(context, few), context.cluster.router.name]]);
+    return sidesApart(context, [few, [...without(context, few), ...routersOf(context)]]);
   },
 };
 
@@ -92,7 +96,7 @@ const minority: SplitShape = {
   missing: ANYWHERE,
   choose: async (context) => {
     const few = await minorityOf(context);
-    return sidesApart(context, [[...few, context.cluster.router.name], without(context, few)]);
+    return sidesApart(context, [[...few, ...routersOf(context)], without(context, few)]);
   },
 };
 

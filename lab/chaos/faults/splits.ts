@@ -19,7 +19,7 @@ const CONFIRM_MS = 5_000;
 const QUIET_MS = 150;
 
 /** Resolves when something waits in the flows and nothing of it arrives. */
-async function silent(flows: readonly Flow[]): Promise<string> {
+export async function silent(flows: readonly Flow[]): Promise<string> {
   const held = (): number => flows.reduce((sum, flow) => sum + flow.held, 0);
   const before = deliveredBy(flows);
   await eventually(

@@ -39,11 +39,11 @@ class RollingUpgrade {
 
   /** Goes there and back, or as far as it comes; resolves with what has shown it. */
   async run(holdMs: number): Promise<string> {
-    const { router, nodes } = this.#cluster;
+    const { routers, nodes } = this.#cluster;
     try {
-      for (const process of [router, ...nodes]) await this.#move(process, EARLIER);
+      for (const process of [...routers, ...nodes]) await this.#move(process, EARLIER);
       await delay(holdMs);
-      for (const process of [...nodes, router]) await this.#move(process, PROTOCOL_MAX);
+      for (const process of [...nodes, ...routers]) await this.#move(process, PROTOCOL_MAX);
     } catch (error) {
       const moved = [...this.#pids].filter(([, pids]) => pids.length > 1).map(([name]) => name);
       if (!(error instanceof RingkeepError) || error.code !== 'NOT_READY' || moved.length === 0) throw error;
@@ -89,8 +89,8 @@ class RollingUpgrade {
   async undo(lane: Promise<unknown>): Promise<void> {
     this.#ended = true;
     await lane.catch(() => {});
-    const { router, nodes } = this.#cluster;
-    const left = [...nodes, router].filter((process) => this.#held.has(process));
+    const { routers, nodes } = this.#cluster;
+    const left = [...nodes, ...routers].filter((process) => this.#held.has(process));
     // Whatever starts one of them from here on, as its own fault is undone, starts it so.
     for (const process of left) this.#release(process);
     for (const process of left) {

@@ -3,4 +3,4 @@ export { missingPowerDisk, missingTmpfsDisk, PowerDisk, TmpfsDisk } from './moun
 export { Namespaces, type Rules, type Verdict } from './namespaces.ts';
 export { limitOf, setLimit } from './resource-limits.ts';
 export { TamperedCalls, type Tampering } from './system-calls.ts';
-export { missingPrograms, missingTracing } from './tools.ts';
+export { findProgram, missingPrograms, missingTracing, runProgram } from './tools.ts';

@@ -1,4 +1,5 @@
 /** What clients do while faults are on, and what must hold of it at the end. workbench.ts has what all workloads share. */
+export { CROWD, Crowd } from './crowd.ts';
 export { Duplicates } from './duplicates.ts';
 export { HotKeys } from './hot-keys.ts';
 export { Bank, EarlyWrites, Inserts } from './inserts.ts';

@@ -81,17 +81,23 @@ const PROBE_READERS = 2;
 export class Probes implements Workload {
   readonly name = 'probes';
   readonly text = 'writes and quorum reads in every partition all the time: how long it is away';
+  readonly #paceMs: number;
+
+  /** `paceMs`: between two writes to a partition. */
+  constructor(paceMs = PROBE_MS) {
+    this.#paceMs = paceMs;
+  }
 
   start(bench: Workbench): void {
     const writes = bench.keysOf(PROBE_WRITES, 1);
     const reads = bench.keysOf(PROBE_READS, 1);
     for (const [at, key] of writes.entries())
-      bench.lane(() => bench.client(at).put(key, bench.value()), PROBE_MS);
+      bench.lane(() => bench.client(at).put(key, bench.value()), this.#paceMs);
     for (const [at, key] of reads.entries()) {
       // Each through a client of the other kind than the write.
       const client = bench.client(at + 1);
       for (let reader = 0; reader < PROBE_READERS; reader += 1)
-        bench.lane(() => client.get(key, { read: 'quorum' }), PROBE_MS * PROBE_READERS);
+        bench.lane(() => client.get(key, { read: 'quorum' }), this.#paceMs * PROBE_READERS);
     }
   }
 

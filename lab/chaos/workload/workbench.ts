@@ -11,7 +11,7 @@ import type { HistoryEvent } from '#src/common/history.ts';
 import type { Random } from '#src/common/random.ts';
 import { inKeyspace, type KeyspaceClient } from './keyspace.ts';
 
-/** Promises of docs/GUARANTEES.md, the levels of reads of docs/CONSISTENCY.md that promise less, and that faults pass. */
+/** Promises of docs/GUARANTEES.md, the levels of reads of docs/CONSISTENCY.md that promise less, that faults pass, and within their bounds. */
 export type Guarantee =
   | 'G1'
   | 'G2'
@@ -26,7 +26,8 @@ export type Guarantee =
   | 'session'
   | 'stale'
   | 'ranges'
-  | 'recovery';
+  | 'recovery'
+  | 'bounds';
 
 /** Something that a guarantee rules out. */
 export interface Breach {
