@@ -248,6 +248,21 @@ describe('direct mode', () => {
     expect(fixture.node('n3').requests).toHaveLength(1);
   });
 
+  it('goes on to a third when the one that it asks instead is cut off, also after its calls have lost their stream', async () => {
+    const fixture = started();
+    const db = fixture.client(['r:1'], { requestTimeoutMs: 8_000 });
+    await db.put('k', 1);
+    const n1 = fixture.node('n1');
+    const { dials } = n1;
+    n1.script = () => {};
+    n1.state = 'silent';
+    const read = db.get('k');
+    await until('the watch has left the router for n1', () => n1.dials > dials);
+    for (const session of [...n1.sessions]) session.cut();
+    fixture.move('n3');
+    expect(await read).toBe(1);
+  }, 15_000);
+
   it('keeps its word through a leader that dies with answers unsent', async () => {
     const fixture = started();
     const db = fixture.client();

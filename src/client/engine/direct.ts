@@ -44,6 +44,8 @@ export class DirectRoutes implements Routes {
   #watch: Subscription | null = null;
   #watchAddress = '';
   #watchedAt = 0;
+  /** Watches in a row that have told nothing yet, the present one included. */
+  #unanswered = 0;
   /** The watch was ended by the own side, for another one. */
   #doubted = false;
   #watchRefusal: RingkeepError | null = null;
@@ -126,6 +128,7 @@ export class DirectRoutes implements Routes {
 
   ready(now: number): boolean {
     if (this.#watch === null) this.#openWatch(now);
+    else if (this.#known && this.#isMute(now)) this.doubt(now);
     return this.#known;
   }
 
@@ -161,11 +164,20 @@ export class DirectRoutes implements Routes {
     this.#watch?.close();
   }
 
+  /**
+   * Whether the watch has been dialing for too long: it may have gone to the very leader that is cut off, and calls without a stream
+   * raise no doubt. Each one in a row gets more time, so that a slow link is not given up for ever.
+   */
+  #isMute(now: number): boolean {
+    return this.#unanswered > 0 && now - this.#watchedAt >= DOUBT_EVERY_MS * this.#unanswered;
+  }
+
   #openWatch(now: number): void {
     const address = this.#rotation.candidate(now);
     if (address === null || this.#closed) return;
     this.#watchAddress = address;
     this.#watchedAt = now;
+    this.#unanswered += 1;
     if (this.#isOnlyTold(address)) this.#unreached.add(address);
     this.#watch = this.#host.dialer.watchTopology(address, {
       onTopology: (topology) => this.#taken(topology),
@@ -180,6 +192,7 @@ export class DirectRoutes implements Routes {
       return;
     }
     this.#rotation.succeeded();
+    this.#unanswered = 0;
     this.#unreached.delete(this.#watchAddress);
     this.#trouble = null;
     const changed = this.#view.apply(topology);
@@ -226,6 +239,8 @@ export class DirectRoutes implements Routes {
       this.#openWatch(this.#host.now());
       return;
     }
+    // It has ended by itself: that was no silence.
+    this.#unanswered = 0;
     const cause = this.#watchRefusal ?? error;
     this.#watchRefusal = null;
     this.#rotation.failed(this.#host.now(), this.#host.random());
