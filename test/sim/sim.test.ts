@@ -40,7 +40,7 @@ describe('simulated cluster', () => {
 
   it.each([
     ['with all faults', FAULT_KINDS],
-    ['with the rarest faults', ['restored', 'oldCopy', 'crash', 'controller', 'move']],
+    ['with the rarest faults', ['restored', 'staleEtcd', 'oldCopy', 'crash', 'controller', 'move']],
   ])('repeats seeds in another process, %s', { timeout: 120_000 }, (_, faults) => {
     const flags = ['--faults', faults.join(','), '--jobs', '1', '--hashes'];
     const { status, stdout } = command('--seeds', `1..${COMPARED}`, ...flags);
@@ -54,7 +54,9 @@ describe('simulated cluster', () => {
     }
     expect(stdout.split('\n').filter((line) => line.includes(' trace '))).toEqual(lines);
     if (faults.length < FAULT_KINDS.length)
-      expect([...counted]).toEqual(expect.arrayContaining(['fault restored', 'fault oldCopy']));
+      expect([...counted]).toEqual(
+        expect.arrayContaining(['fault restored', 'fault staleEtcd', 'fault oldCopy']),
+      );
   });
 
   it('repeats a seed in another process, as the command line does', () => {
