@@ -324,9 +324,10 @@ class Router {
     return controller ? all : all.map((router) => ({ ...router, controller }));
   }
 
-  /** The routers as etcd has listed them last, or else as the router that is followed has told them. */
+  /** The routers as etcd lists them; without etcd, as they were told. */
   #heardOf(): readonly RouterRecord[] {
-    return this.#seat.listed.length > 0 ? this.#seat.listed : this.#known.routers;
+    const { listed, trouble } = this.#seat;
+    return listed.length > 0 && trouble === null ? listed : this.#known.routers;
   }
 
   /** Where the controller is, or who may know. */

@@ -120,7 +120,7 @@ describe.skipIf(lacksEtcd())('topology move', () => {
     await site.routers.get('r1')!.stop();
     await etcd.ctl('put', headKey(url), arriving);
     await site.router('r2', { topology: url });
-    expect((await site.status('r2')).waitingFor).toMatch(/a controller/);
+    expect((await site.status('r2')).waitingFor).toMatch(/another router is moving the topology into etcd/);
     await site.router('r1');
     await site.settled('r1');
     expect(await headOf(url)).not.toContain('arriving');

@@ -84,6 +84,21 @@ describe.skipIf(lacksEtcd())('routers with etcd', () => {
     expect(await site.settled('r3', 'n1')).toBe('r3');
   });
 
+  it('give the seat up when they cannot read the store, and say what to do', async () => {
+    const [site, topology] = [new Site(), etcd.freshUrl()];
+    const prefix = `/${topology.split('/').at(-1)}`;
+    await etcd.ctl('put', `${prefix}/store/entry/cluster`, 'mine');
+    await site.router('r1', { topology });
+    const holder = () => etcd.ctl('get', `${prefix}/seat/controller`, '--print-value-only');
+    await soon(async () => expect(await holder()).toBe('r1\n'));
+    await soon(async () => expect(await holder()).toBe(''));
+    await soon(async () =>
+      expect((await site.status('r1')).storeTrouble).toMatch(/entry\/cluster .* delete it/),
+    );
+    await etcd.ctl('del', `${prefix}/store/entry/cluster`);
+    await soon(() => expect(site.logged('controller_started')).toHaveLength(1));
+  });
+
   it('leave the seat to one that hears the nodes', async () => {
     const [site, topology] = [new Site(), etcd.freshUrl()];
     // Nobody listens where it says that it is.

@@ -149,6 +149,12 @@ describe.skipIf(lacksEtcd())('EtcdTopologyStore', () => {
     },
   );
 
+  it('lets calls that wait go before a mark', async () => {
+    const store = await open();
+    const [answer, { entries }] = await Promise.all([cas(store, node('a', 0)), store.mark()]);
+    expect([answer.status, entries.size]).toEqual(['ok', 1]);
+  });
+
   it('opens what format 1 has stored', async () => {
     const client = clientOf();
     const golden = JSON.parse(

@@ -89,6 +89,16 @@ it('refuses a controller while one of a later term is attached, and not once tha
   expect(obeyed).toEqual([1, 3]);
 });
 
+it('finds a router that it was started with at its new address', async () => {
+  const [before, after] = [await routerOf('r1', { term: 1 }), await routerOf('r1', { term: 2 })];
+  const { links } = linksTo([before.server.address]);
+  links.learn([before.record]);
+  await until(() => links.attached, 'it is attached');
+  links.learn([after.record]);
+  before.server.kill();
+  await until(() => after.streams.size === 1, 'it is attached at the new address');
+});
+
 it('attaches once to each router that it is told of, until it is not told any more', async () => {
   const [given, told] = [await routerOf('r1', { standby: true }), await routerOf('r2', { term: 1 })];
   const { links } = linksTo([given.server.address.replace('127.0.0.1', 'localhost')]);

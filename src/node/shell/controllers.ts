@@ -51,6 +51,15 @@ interface Link {
   /** The last one; it counts as long as `isUp`, but for the id of the router. */
   welcome?: Welcome;
   isUp: boolean;
+  /** Where the router of that welcome was first told to be. */
+  toldAt?: string | undefined;
+}
+
+/** Whether a link serves for a router. One that is down does so only until the router is told to be elsewhere. */
+function leadsTo(link: Link, id: string, address: string): boolean {
+  if (link.welcome?.nodeId !== id) return link.address === address;
+  link.toldAt ??= address;
+  return link.isUp || [link.toldAt, link.address].includes(address);
 }
 
 /** Keeps a stream to every router open: to those that the node was started with, and to all others that may become the controller. */
@@ -86,9 +95,8 @@ export class ControllerLinks {
         .map(({ id, address }) => [id, this.#overrides?.get(id) ?? address]),
     );
     // Two streams to one router would replace each other without end.
-    for (const { madeFor, welcome, address } of this.#links)
-      for (const [id, at] of wanted)
-        if (madeFor === null && (welcome?.nodeId === id || address === at)) wanted.delete(id);
+    for (const link of this.#links)
+      for (const [id, at] of wanted) if (link.madeFor === null && leadsTo(link, id, at)) wanted.delete(id);
     for (const link of this.#links) {
       if (link.madeFor === null) continue;
       if (wanted.get(link.madeFor) === link.address) wanted.delete(link.madeFor);
@@ -128,6 +136,7 @@ export class ControllerLinks {
         }
         link.welcome = welcome;
         link.isUp = true;
+        link.toldAt = undefined;
         signals.up();
         this.#log.info(welcome.standby ? 'router_attached' : 'controller_attached', { router: address });
         this.learn(this.#told);
@@ -148,6 +157,7 @@ export class ControllerLinks {
         this.#log.debug('controller_detached', { router: address, code: error.code });
         if (REFUSALS.has(error.code)) this.#events.refused(error);
         signals.down();
+        this.learn(this.#told);
       },
     });
     return attachment;

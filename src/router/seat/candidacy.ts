@@ -12,7 +12,7 @@ export interface SeatView {
   readonly leaseMs: number;
   /** The term of the seat, if it is on this router's lease. */
   readonly holder: number | 'another' | 'nobody';
-  /** Whether the store may be written: it is not being moved. */
+  /** Whether this router could write the store: it is not being moved, and has not failed to open. */
   readonly isOpen: boolean;
   /** How many nodes this router hears, and how many the other one that hears most. */
   readonly hears: number;

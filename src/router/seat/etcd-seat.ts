@@ -41,7 +41,7 @@ export interface EtcdSeatOptions {
   movedStoreId(): string | undefined;
   /** After every look, and when the controller's run begins or ends. */
   onChange(): void;
-  /** The topology is not in etcd any more. */
+  /** The topology is not in etcd any more. Throws a RingkeepError to stay all the same. */
   onLeft(move: Extract<StoreMove, { state: 'left' }>): void;
 }
 
@@ -52,6 +52,8 @@ interface Listing extends RouterRecord {
 
 /** After a look that failed. */
 const RETRY_MS = 100;
+/** A router that has the seat and cannot read the store so many times leaves it to others. */
+const FAILED_RUNS_MAX = 3;
 /** For giving the lease up when the router stops: without that it runs out. */
 const REVOKE_MS = 500;
 
@@ -73,6 +75,9 @@ export class EtcdSeat {
   /** The term of the controller run, from when it is being opened; 0: there is none. */
   #term = 0;
   #runs = 0;
+  /** Runs in a row that could not begin, and until when the seat is left to others for that. */
+  #failedRuns = 0;
+  #unfitUntil = 0;
   #isMoving = false;
   #isLooking = false;
   #looksAgain = false;
@@ -169,7 +174,7 @@ export class EtcdSeat {
       askedAt,
       leaseMs: this.#leaseMs,
       holder: seat === undefined ? 'nobody' : seat.lease === this.#lease ? seat.createRevision : 'another',
-      isOpen: head?.move === undefined,
+      isOpen: head?.move === undefined && performance.now() >= this.#unfitUntil,
       hears: desk.hears(),
       othersHear: Math.max(0, ...others.map(({ hears }) => hears)),
     });
@@ -177,7 +182,10 @@ export class EtcdSeat {
     else if (this.#mayAct() && this.#store !== null && head?.storeId !== this.#store.storeId)
       this.#endRun('etcd holds another topology now');
     else if (this.#term === 0 && !this.#isMoving) void this.#beginRun(seat!.createRevision);
-    if (step !== 'hold' || desk.shell !== null) this.#note(null);
+    if (head?.move !== undefined && head.storeId !== this.#options.movedStoreId())
+      this.#note(this.#arriving());
+    else if (desk.shell !== null || (step !== 'hold' && performance.now() >= this.#unfitUntil))
+      this.#note(null);
     if (step === 'resign') return this.#resign();
     await this.#list(found);
     if (step === 'claim') await this.#claim();
@@ -246,6 +254,12 @@ export class EtcdSeat {
     this.#looksAgain = true;
   }
 
+  #arriving(): RingkeepError {
+    const text =
+      'another router is moving the topology into etcd; if that one has stopped, start it and repeat the move';
+    return new RingkeepError('NOT_READY', `${text}, or if it is lost, delete ${this.#keys.store}/`);
+  }
+
   /** The last step of a move into etcd. */
   async #arrive({ storeId, revision, text }: Head): Promise<void> {
     const { head } = this.#keys;
@@ -273,6 +287,7 @@ export class EtcdSeat {
       const state = await loadStore(store);
       if (!isPresent() || !this.#mayAct()) return;
       this.#store = store;
+      this.#failedRuns = 0;
       this.#note(null);
       log.info('controller_started', { term, storeId: state.storeId });
       desk.open({ store, state, term, mayAct: () => isPresent() && this.#mayAct() });
@@ -281,6 +296,7 @@ export class EtcdSeat {
       if (!(error instanceof RingkeepError)) throw error;
       if (!isPresent()) return;
       this.#term = 0;
+      if (++this.#failedRuns % FAILED_RUNS_MAX === 0) this.#unfitUntil = performance.now() + this.#leaseMs;
       this.#note(error);
     }
   }

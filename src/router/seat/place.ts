@@ -1,6 +1,6 @@
 /**
  * Where a router has the topology from, as `--topology` says it, and the file `TOPOLOGY-AT`, which says where a move has put it since.
- * INVARIANT: the file counts for more than the option where that names what the move has left: a router that is started as before
+ * INVARIANT: the file counts for more than the option until that is changed: a router that is started as before
  * goes on where the topology is.
  */
 import { makeDataDirectory, NodeDisk } from '../../common/disk/node-disk.ts';
@@ -39,6 +39,8 @@ export interface Pointer {
   readonly at: Place;
   /** The store that the last move has made: by it this router knows that move in etcd's head for its own. */
   readonly storeId: string;
+  /** What `--topology` said when it was written; empty: nothing. */
+  readonly option: string;
 }
 
 /** Returns what the file in a directory says; null: there is none. @throws RingkeepError DAMAGED */
@@ -46,8 +48,8 @@ export function readPointer(directory: string): Pointer | null {
   const disk = new NodeDisk(directory);
   if (!disk.existsSync(FILE)) return null;
   try {
-    const { at, storeId } = JSON.parse(new TextDecoder().decode(disk.readSync(FILE)));
-    return { at: parsePlace(at), storeId: String(storeId) };
+    const { at, storeId, option } = JSON.parse(new TextDecoder().decode(disk.readSync(FILE)));
+    return { at: parsePlace(at), storeId: String(storeId), option: String(option) };
   } catch (cause) {
     const text = `${FILE} in ${directory} cannot be read: delete it, and say with --topology where the topology is`;
     throw new RingkeepError('DAMAGED', text, 'not_applied', { cause });
@@ -55,14 +57,16 @@ export function readPointer(directory: string): Pointer | null {
 }
 
 /** Durable when it returns. @throws DiskError */
-export function writePointer(directory: string, { at, storeId }: Pointer): void {
-  const text = `${JSON.stringify({ at: formatPlace(at), storeId })}\n`;
+export function writePointer(directory: string, { at, ...rest }: Pointer): void {
+  const text = `${JSON.stringify({ at: formatPlace(at), ...rest })}\n`;
   makeDataDirectory(directory);
   new NodeDisk(directory).replaceSync(FILE, Buffer.from(text));
 }
 
-/** Returns where a router begins. An option of the same kind as the file may name other members, and counts. */
+/** Returns where a router begins. One that holds the topology itself stays with it, whatever it is told. */
 export function placeToStart(option: Place | undefined, pointer: Pointer | null): Place {
   if (pointer === null) return option ?? EMBEDDED;
-  return option?.kind === pointer.at.kind ? option : pointer.at;
+  const isChanged =
+    option !== undefined && option.kind !== 'embedded' && formatPlace(option) !== pointer.option;
+  return isChanged && pointer.at.kind !== 'embedded' ? option : pointer.at;
 }

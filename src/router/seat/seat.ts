@@ -75,7 +75,7 @@ export class Seat {
     this.#options = options;
     this.#pointer = options.directory === null ? null : readPointer(options.directory);
     this.place = placeToStart(options.place, this.#pointer);
-    if (options.place !== undefined && options.place !== this.place)
+    if (options.place !== undefined && formatPlace(options.place) !== formatPlace(this.place))
       options.log.warn('option_ignored', { option: 'topology', movedTo: formatPlace(this.place) });
   }
 
@@ -154,7 +154,14 @@ export class Seat {
     this.#etcd = new EtcdSeat({
       ...{ client: new EtcdClient(url, access), leaseSeconds, desk, log, self, onChange },
       movedStoreId: () => this.#pointer?.storeId,
-      onLeft: (move) => void this.#leaveEtcd(move).catch(this.#options.onFatal),
+      onLeft: (move) => {
+        if (move.address === self().address && move.storeId !== this.#pointer?.storeId) {
+          const text = `etcd says that the topology was moved to this router, which does not have it`;
+          const action = `name its place with --topology, or delete ${url.prefix}/store/ to have it rebuilt`;
+          throw new RingkeepError('NOT_READY', `${text}: ${action}`);
+        }
+        this.#leaveEtcd(move).catch(this.#options.onFatal);
+      },
     });
     return this.#etcd.start();
   }
@@ -170,14 +177,16 @@ export class Seat {
 
   #changePlace(place: Place, storeId = this.#pointer?.storeId ?? ''): void {
     if (formatPlace(place) === formatPlace(this.place)) return;
-    if (this.#options.directory !== null) this.#point({ at: place, storeId });
+    if (this.#options.directory !== null) this.#point(place, storeId);
     this.#options.log.info('topology_moved', { from: formatPlace(this.place), to: formatPlace(place) });
     this.place = place;
     this.#options.onChange();
   }
 
   /** Nobody knows what a write that fails has left on the disk; a new start reads it. */
-  #point(pointer: Pointer): void {
+  #point(at: Place, storeId: string): void {
+    const { place } = this.#options;
+    const pointer = { at, storeId, option: place === undefined ? '' : formatPlace(place) };
     try {
       writePointer(this.#options.directory!, pointer);
     } catch (cause) {
@@ -284,7 +293,7 @@ export class Seat {
     return this.#etcd!.whileStill(async (store) => {
       const state = await store.mark();
       const storeId = await copyToEmbedded(directory!, state);
-      this.#point({ at, storeId });
+      this.#point(at, storeId);
       await letGo;
       await store.mark({ state: 'left', clusterId, storeId, address: self().address });
     });

@@ -18,11 +18,14 @@ import {
 } from '../../wire/etcd/index.ts';
 import { describe } from '../../wire/protocol/index.ts';
 import { EtcdKeys, type Head, makeHead, type StoreMove } from './etcd-keys.ts';
-import { decideAll, type Job, newestEntries, QueuedStore } from './queued-store.ts';
+import { decideAll, type Job, loadStore, newestEntries, QueuedStore } from './queued-store.ts';
 import { type StoreCommit, type StoreState, TopologyTable } from './topology-store.ts';
 
 /** Of one transaction, below what etcd allows unless it is told otherwise: 128 operations and 1.5 MiB. */
 export const TRANSACTION_LIMITS = { entries: 120, bytes: 1024 * 1024 };
+
+/** For reading all of it, which may be megabytes. */
+const OPEN_MS = 10_000;
 
 /** How it is opened. */
 export interface EtcdTopologyStoreOptions {
@@ -55,7 +58,7 @@ export async function openEtcdTopologyStore(
   const { text } = makeHead({ storeId: randomBytes(8).toString('hex'), revision: 0 });
   const all = rangeBelow(keys.store);
   const create = { compare: [createdAt(keys.head, 0)], success: [put(keys.head, text), all], failure: [all] };
-  const { found } = await client.txn(create, options.timeoutMs);
+  const { found } = await client.txn(create, Math.max(OPEN_MS, options.timeoutMs));
   const head = keys.headIn(found)!;
   if (head.move !== undefined) throw new RingkeepError('UNAVAILABLE', 'the topology in etcd is being moved');
   return new EtcdTopologyStore(client, head, keys.stateIn(head, found), options);
@@ -98,10 +101,11 @@ export class EtcdTopologyStore extends QueuedStore {
   }
 
   /**
-   * Writes the head anew, with a move or without: no earlier write whose outcome is unknown can take effect afterwards. Only while no
-   * call waits. Resolves with all entries as they are then.
+   * Writes the head anew, with a move or without: no earlier write whose outcome is unknown can take effect afterwards. Calls that
+   * wait come first; no other may be made meanwhile. Resolves with all entries as they are then.
    */
   async mark(move?: StoreMove): Promise<StoreState> {
+    await loadStore(this);
     for (;;) {
       const { storeId, revision } = this.#head;
       if (await this.#commit([], makeHead({ storeId, revision, ...(move && { move }) }))) return this.#state;

@@ -3,6 +3,7 @@
  * next. So a member that is cut off costs one time limit, wherever it stands in the list.
  * INVARIANT: a call that may have reached etcd is not repeated here, unless etcd has refused its token.
  */
+import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '../../common/errors.ts';
 import { type EtcdTls, Member } from './member.ts';
 import type { MethodName } from './methods.ts';
@@ -25,6 +26,7 @@ interface TxnResponse {
 /** etcd hashes a password slowly, on purpose. */
 const LOGIN_MS = 3_000;
 const WATCH_AGAIN_MS = 250;
+const ASK_AGAIN_MS = 50;
 /** Its codes do not tell these from other refusals. */
 const STALE_TOKEN = /invalid auth token|revision (of auth store|in header) is old|user name is empty/;
 
@@ -137,14 +139,25 @@ export class EtcdClient {
     const tls = this.#access.tls?.() ?? (this.url.isSecure ? {} : null);
     const members = this.url.members.map((address) => new Member(address, tls));
     const probe = { success: [range(`${this.url.prefix}/`)] };
-    const tries = members.map(async (member) => {
-      this.#members.add(member);
-      await member.call('txn', probe, '', Date.now() + timeoutMs).catch((error: RingkeepError) => {
-        if (error.code === 'UNAVAILABLE') throw error;
-      });
+    const deadline = Date.now() + timeoutMs;
+    const silent = new Set(members);
+    const ask = async (member: Member): Promise<Member> => {
+      try {
+        await member.call('txn', probe, '', deadline);
+      } catch (error) {
+        if ((error as RingkeepError).code !== 'UNAVAILABLE') return member;
+        silent.delete(member);
+        // While one is waited for that may be cut off, the others may have elected a leader.
+        if (silent.size > 0) await delay(ASK_AGAIN_MS);
+        if (silent.size === 0 || !this.#members.has(member) || Date.now() >= deadline) throw error;
+        return ask(member);
+      }
       return member;
-    });
+    };
+    for (const member of members) this.#members.add(member);
+    const tries = members.map(ask);
     const first = await Promise.any(tries).catch(({ errors }: AggregateError) => errors as RingkeepError[]);
+    silent.clear();
     for (const member of members) if (member !== first) this.#drop(member);
     if (first instanceof Member) return first;
     const reasons = first.map(({ message }) => message.replace('UNAVAILABLE: ', ''));

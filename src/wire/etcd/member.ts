@@ -44,7 +44,9 @@ function errorOf(address: string, { code, details }: StatusObject): RingkeepErro
   const said = details
     .replace(/^etcdserver: |^No connection established\. Last error: (Error: )?/, '')
     .replace(/[\s.]*(Resolution note:)?\s*$/, '');
-  if (REFUSALS.has(code)) return new RingkeepError('INVALID_ARGUMENT', `etcd at ${address} refuses: ${said}`);
+  // A member that is still a learner says no to everything; another one answers.
+  if (REFUSALS.has(code) && !said.includes('learner'))
+    return new RingkeepError('INVALID_ARGUMENT', `etcd at ${address} refuses: ${said}`);
   if (said.includes('database space exceeded')) {
     const text = `etcd at ${address} is full: compact and defragment it, then run \`etcdctl alarm disarm\``;
     return new RingkeepError('DISK_FULL', text, 'unknown');
@@ -111,9 +113,13 @@ export class Member {
 
   /** Opens a watch: `onNews` when it stands and for everything that it tells, `onEnd` once. Returns what ends it. */
   watch(request: object, token: string, onNews: () => void, onEnd: () => void): () => void {
-    const call = this.#channel.makeBidiStreamRequest(...etcdMethod('watch'), metadataOf(token));
+    const call = this.#channel.makeBidiStreamRequest(
+      ...etcdMethod<{ canceled: boolean }>('watch'),
+      metadataOf(token),
+    );
     this.#calls.add(call);
-    call.on('data', onNews);
+    // A watch that etcd gives up leaves its stream open.
+    call.on('data', ({ canceled }) => (canceled ? call.cancel() : onNews()));
     // Told again as 'status'; without a listener it would be thrown.
     call.on('error', () => {});
     call.on('status', () => {

@@ -21,6 +21,7 @@ const MESSAGES: Readonly<Record<string, readonly string[]>> = {
   LeaseRequest: ['int64 id 1'],
   LeaseResponse: ['int64 ttl 3'],
   WatchRequest: ['Range create 1'],
+  WatchResponse: ['bool canceled 4'],
   AuthenticateRequest: ['string name 1', 'string password 2'],
   AuthenticateResponse: ['string token 2'],
 };
@@ -30,7 +31,7 @@ const METHODS = {
   grant: ['Lease/LeaseGrant', 'LeaseGrantRequest', 'LeaseResponse'],
   keepAlive: ['Lease/LeaseKeepAlive', 'LeaseRequest', 'LeaseResponse'],
   revoke: ['Lease/LeaseRevoke', 'LeaseRequest', 'Empty'],
-  watch: ['Watch/Watch', 'WatchRequest', 'Empty'],
+  watch: ['Watch/Watch', 'WatchRequest', 'WatchResponse'],
   authenticate: ['Auth/Authenticate', 'AuthenticateRequest', 'AuthenticateResponse'],
 } as const;
 
