@@ -24,7 +24,7 @@ async function up(wanted: WantedShape = {}): Promise<Layout> {
 /** Leaves the notes that routers write when the topology is moved. */
 function moved(notes: Record<string, string>): void {
   for (const [name, at] of Object.entries(notes))
-    writePointer(join(directory, name), { at: parsePlace(at), storeId: 's' });
+    writePointer(join(directory, name), { at: parsePlace(at), storeId: 's', option: '' });
 }
 
 const saved = () => JSON.parse(readFileSync(join(directory, 'up.json'), 'utf8'));
