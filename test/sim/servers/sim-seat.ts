@@ -28,6 +28,8 @@ export interface Desk {
   close(): void;
 }
 
+/** As in etcd-seat.ts. */
+const FAILED_RUNS_MAX = 3;
 /** As in control-desk.ts. */
 const HEARD_MS = 1_500;
 const RETURN_MS = { least: 500, most: 1_500 };
@@ -46,6 +48,8 @@ export class SimSeat {
   /** From when a controller run is being opened; its store, from when it is open. */
   private run: { readonly seat: SeatKey; store: TermStore | null } | null = null;
   private lastTerm = 0;
+  private failedRuns = 0;
+  private unfitUntil = 0;
   private isLooking = false;
   private looksAgain = false;
   private cancelLook = (): void => {};
@@ -121,7 +125,7 @@ export class SimSeat {
       askedAt,
       leaseMs,
       holder: seat === null ? 'nobody' : seat.lease === lease ? seat.term : 'another',
-      isOpen: true,
+      isOpen: process.now() >= this.unfitUntil,
       hears: this.hears(),
       othersHear: Math.max(0, ...[...listings].map(([other, hears]) => (other === lease ? 0 : hears))),
     });
@@ -177,13 +181,16 @@ export class SimSeat {
       const state = yield* store.transact(() => etcd.topology.state());
       if (!mayAct()) return;
       run.store = store;
+      this.failedRuns = 0;
       this.note(seat.term === this.lastTerm ? 'begun again in its term' : 'begun', seat);
       this.lastTerm = seat.term;
       const waited = this.hears() > 0 && { waitedMs: (node: string) => this.waitedMs(node) };
       this.desk.open({ store, state, term: seat.term, mayAct, ...waited });
     } catch (error) {
       expected(error);
-      if (isPresent()) this.run = null;
+      if (!isPresent()) return;
+      this.run = null;
+      if (++this.failedRuns % FAILED_RUNS_MAX === 0) this.unfitUntil = process.now() + etcd.leaseMs;
     }
   }
 
