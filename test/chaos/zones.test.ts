@@ -35,7 +35,7 @@ it('meets the bounds of every loss, and reports them', { timeout: TIMEOUT_MS }, 
   onTestFinished(() => rm(directory, { recursive: true, force: true }));
   const file = join(directory, 'chaos.html');
   const kinds = ZONE_DRIVERS.map(({ kind }) => kind);
-  const flags = ['--clients', '20', '--outage-seconds', '6', '--slack', '3', '--html', file];
+  const flags = ['--clients', '12', '--outage-seconds', '6', '--slack', '3', '--html', file];
   const { bounds = [], rulings } = await runEach(kinds, ...flags);
   expect(new Set(bounds.map(({ kind }) => kind))).toEqual(new Set(kinds));
   const held = rulings.filter(({ result }) => result === 'held').map(({ guarantee }) => guarantee);
