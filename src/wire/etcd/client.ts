@@ -25,6 +25,8 @@ interface TxnResponse {
 
 /** etcd hashes a password slowly, on purpose. */
 const LOGIN_MS = 3_000;
+/** A new connection takes several round trips, where a call takes one. */
+const CONNECT_MS = 2_000;
 const WATCH_AGAIN_MS = 250;
 const ASK_AGAIN_MS = 50;
 /** Its codes do not tell these from other refusals. */
@@ -139,7 +141,7 @@ export class EtcdClient {
     const tls = this.#access.tls?.() ?? (this.url.isSecure ? {} : null);
     const members = this.url.members.map((address) => new Member(address, tls));
     const probe = { success: [range(`${this.url.prefix}/`)] };
-    const deadline = Date.now() + timeoutMs;
+    const deadline = Date.now() + Math.max(CONNECT_MS, timeoutMs);
     const silent = new Set(members);
     const ask = async (member: Member): Promise<Member> => {
       try {
