@@ -19,6 +19,7 @@ function fakeCluster(clearing: () => number): {
     processes: [n1],
     nodes: [n1],
     spares: [],
+    etcd: [],
     scrub: async () => agreed as unknown as ScrubReply,
     status: async () => ({ json: JSON.stringify({ clearing: clearing() }) }) as StatusReply,
     whenHealthy: async () => {},

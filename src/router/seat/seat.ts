@@ -146,7 +146,10 @@ export class Seat {
     this.#embedded = null;
     if (store === null) return;
     const closed = closeStore(store).catch((error) => this.#options.log.warn('store_not_closed', { error }));
-    await Promise.race([closed, delay(STORE_CLOSE_MS, undefined, { ref: false })]);
+    await new Promise<void>((resolve) => {
+      const late = setTimeout(resolve, STORE_CLOSE_MS);
+      void closed.then(() => resolve(clearTimeout(late)));
+    });
   }
 
   #enterEtcd(url: EtcdUrl): Promise<void> {
