@@ -235,7 +235,7 @@ export class Dispatcher {
 
   // ------------------------------------------------------------ when leaders change
 
-  /** Takes a topology or a change: connects to new nodes, and moves what waits for a leader that has changed. */
+  /** Takes a topology or a change: connects to new nodes, leaves forgotten ones, and moves what waits for a leader that has changed. */
   applyTopology(topology: Topology): void {
     if (this.#stopped || !this.#routing.apply(topology)) return;
     this.#leaders.clear();
@@ -258,15 +258,21 @@ export class Dispatcher {
 
   #tellReach(): void {
     if (this.#stopped) return;
-    const lanes = [...this.#lanes.values()].filter(({ node }) => this.#routing.node(node) !== undefined);
+    const lanes = [...this.#lanes.values()];
     this.#requests.reaches(lanes.filter(({ ready }) => ready).length, lanes.length);
   }
 
   #syncLane(id: string, now: number): void {
     const node = this.#routing.node(id);
-    const address = node === undefined ? '' : this.#options.addressOf(node);
     const old = this.#lanes.get(id);
-    if (node?.alive && old?.address === address) old.hurry();
+    if (node === undefined) {
+      // It was forgotten.
+      this.#lanes.delete(id);
+      for (const forward of old?.stop() ?? []) this.dispatch(forward);
+      return;
+    }
+    const address = this.#options.addressOf(node);
+    if (node.alive && old?.address === address) old.hurry();
     if (address === '' || old?.address === address) return;
     const { connector, log, clock, protocolMax = PROTOCOL_MAX } = this.#options;
     const { clusterId } = this.#routing.topology();

@@ -4,10 +4,13 @@ import {
   found,
   get,
   keyOf,
+  nodeRecord,
   ProxyUnderTest,
+  partitionRecord,
   put,
   refusal,
   type ScriptedNodeServer,
+  topologyOf,
 } from '../../../test/support/fixtures/router.ts';
 import { receiptReply, until } from '../../../test/support/fixtures/wire.ts';
 import type { Request } from '../../wire/protocol/messages.ts';
@@ -344,6 +347,38 @@ describe('a node that is slow or lost', () => {
     expect((await replyTo(client, 1)).result).toBe('receipt');
     router.apply(['n1', 'n2', 'n1', 'n1'], 2);
     expect((await replyTo(client, 2)).result).toBe('receipt');
+    expect(n2.requests()).toHaveLength(1);
+  });
+});
+
+describe('a node that is forgotten', () => {
+  function forget({ id, server }: ScriptedNodeServer, leader: string): void {
+    const gone = { ...nodeRecord(id, server.address), membership: 'NODE_GONE' as const };
+    router.proxy.applyTopology({ ...topologyOf([gone], [partitionRecord(0, leader, 2)], 2), full: false });
+  }
+
+  it('is left, and is dialed again only if it joins anew', async () => {
+    const { n1, client } = await start(undefined);
+    client.session.send(put(1, 0));
+    await until(() => n1.requests().length === 1, 'it is sent');
+    forget(n1, 'n2');
+    expect(router.proxy.stats().nodes.map(({ node }) => node)).toEqual(['n2']);
+    expect(await failureOf(client, 1)).toEqual({ code: 'UNAVAILABLE', outcome: 'unknown' });
+    await until(() => n1.sessions.every(({ ends }) => ends > 0), 'its stream has ended');
+    router.apply(['n1', 'n1', 'n1', 'n1'], 3);
+    await until(() => n1.sessions.length === 2, 'it is dialed again');
+  });
+
+  it('leaves what has waited for it to the next leader', async () => {
+    const { n1, n2, client } = await start(undefined);
+    await n1.server.stop(0);
+    await until(() => router.proxy.stats().nodes[0]?.connected === false, 'the connection is gone');
+    client.session.send(put(1, 0));
+    client.session.send(put(2, 1));
+    await until(() => router.proxy.stats().nodes[0]?.queued === 2, 'both wait');
+    forget(n1, 'n2');
+    expect((await replyTo(client, 1)).result).toBe('receipt');
+    expect(router.proxy.stats()).toMatchObject({ held: 1, nodes: [{ node: 'n2' }] });
     expect(n2.requests()).toHaveLength(1);
   });
 });
