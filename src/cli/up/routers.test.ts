@@ -59,6 +59,18 @@ it.each([
   await expect(up({ topology })).rejects.toThrow(`ringkeep topology move --to ${topology}`);
 });
 
+it.each([
+  [ETCD, `${ETCD}/other`],
+  [`${ETCD}/one`, ETCD],
+  [`${ETCD}/one`, 'etcd://b:2379/one/two'],
+])('does not take a cluster from %s to the prefix of %s', async (topology, other) => {
+  await up({ topology });
+  await expect(up({ topology: other })).rejects.toThrow(
+    `has its topology in ${topology}: to change the prefix`,
+  );
+  expect(saved().topology).toBe(topology);
+});
+
 it('follows a move into etcd that only one router has seen, and remembers it', async () => {
   await up({ routers: 2 });
   moved({ router: ETCD, router2: 'ringkeep://router:1' });

@@ -38,6 +38,11 @@ function isEtcd(place: string | undefined): place is string {
   return place?.startsWith('etcd') === true;
 }
 
+/** Of a URL as routers write it: empty for the default. */
+function prefixOf(url: string): string {
+  return url.split('/').slice(3).join('/');
+}
+
 /** What a router's note says. Of one that cannot be read, the router itself tells. */
 function noteOf(directory: string, name: string): string | undefined {
   try {
@@ -70,8 +75,7 @@ export class Routers {
     }
     if (wanted.topology === undefined) return;
     if (isEtcd(wanted.topology) === isEtcd(this.#etcd)) {
-      // It may name other members.
-      if (isEtcd(wanted.topology)) this.#etcd = wanted.topology;
+      if (isEtcd(wanted.topology)) this.#takeMembers(wanted.topology);
       return;
     }
     const at = 'router' in keeper ? `the embedded store of ${keeper.router}` : keeper.url;
@@ -79,6 +83,15 @@ export class Routers {
     if (before.every((name) => noteOf(directory, name) === undefined))
       throw invalid(`this cluster has its topology in ${at}: start it without --topology, and then ${move}`);
     this.warnings.push(`--topology is ignored: the topology was moved to ${at}`);
+  }
+
+  /** The members may be others. Under another prefix there is another cluster, or nothing of this one's settings. */
+  #takeMembers(url: string): void {
+    if (prefixOf(url) !== prefixOf(this.#etcd!)) {
+      const advice = 'to change the prefix, `ringkeep topology move` it to embedded and from there';
+      throw invalid(`this cluster has its topology in ${this.#etcd}: ${advice}`);
+    }
+    this.#etcd = url;
   }
 
   /** What is to be remembered: nothing of one router with the embedded store. */
