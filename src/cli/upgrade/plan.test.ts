@@ -165,6 +165,17 @@ describe('the order', () => {
     ]);
   });
 
+  it.each([
+    ['1.0.0', '1.0.0-rc.2', 'waiting'],
+    ['1.0.0-rc.10', '1.0.0-rc.2', 'waiting'],
+    ['1.0.0-rc.1', '1.0.0-rc.2', 'ready'],
+    ['1.0.0+b-2', '1.0.0', 'ready'],
+  ])('goes from %s to %s only if that is no way back', (running, version, state) => {
+    expect(planUpgrade(says('n1', { version: running })(cluster()), { ...TARGET, version }).state).toBe(
+      state,
+    );
+  });
+
   it('is not complete before the last process is back', () => {
     const all = upgraded(cluster(), 'n1', 'n2', 'n3', 'router');
     expect(planUpgrade(all, TARGET).state).toBe('complete');

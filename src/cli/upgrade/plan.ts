@@ -89,10 +89,12 @@ function verdictOn(survey: Survey, { kind, id }: Step, target: Target): Verdict 
   return verdictOnRouter(survey, survey.routers.find((router) => router.id === id)!, target.singleRouter);
 }
 
-/** Whether `one` is a later release than `other`, by their numbers. */
+/** Whether `one` is a later version than `other`. A release is later than its candidates. */
 function isLater(one: string, other: string): boolean {
-  const numbers = (version: string) => version.replace(/[-+].*/, '');
-  return compareNames(numbers(one), numbers(other)) > 0;
+  const partsOf = (version: string) => version.replace(/\+.*/, '').split(/-(.*)/);
+  const [[numbers = '', tag = ''], [otherNumbers = '', otherTag = '']] = [partsOf(one), partsOf(other)];
+  if (numbers !== otherNumbers) return compareNames(numbers, otherNumbers) > 0;
+  return otherTag !== '' && (tag === '' || compareNames(tag, otherTag) > 0);
 }
 
 /** A loop that restarts with the installed build would never end. */
