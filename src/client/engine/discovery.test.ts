@@ -133,6 +133,33 @@ describe('a client that prefers another router', () => {
   });
 });
 
+describe('a list of routers that is out of date', () => {
+  it('does not count from a router that the client has left', async () => {
+    const { db, a, b, work, places } = await setUp({ zone: 'b' });
+    a.script = () => {};
+    db.put('k', 1, { timeoutMs: 60_000 }).catch(() => {});
+    await pass(SETTLE_MS + 200);
+    await work(200);
+    expect(places()).toEqual(['a', 'b']);
+    a.tellRouters([ROUTERS[0]!, ROUTERS[2]!]);
+    await work(3_000);
+    expect([places(), b.dials]).toEqual([['a', 'b'], 1]);
+  });
+
+  it('is replaced by the next one, whose routers are then moved to', async () => {
+    const { a, b, c, work, places } = await setUp({ zone: 'b' });
+    c.routers = [ROUTERS[2]!];
+    a.tellRouters([ROUTERS[0]!, ROUTERS[2]!]);
+    await settle();
+    a.stop();
+    await work(3_000);
+    expect([places(), b.dials]).toEqual([['c'], 0]);
+    c.tellRouters(ROUTERS.slice(1));
+    await work(200);
+    expect(places()).toEqual(['b']);
+  });
+});
+
 describe('a router that does not list itself', () => {
   it('is left at once, with what it has not answered, and not returned to while others still list it', async () => {
     const { db, a, work, places } = await setUp({ zone: 'a' });
