@@ -54,8 +54,14 @@ export interface ChaosFlags {
 
 /** Mean pause of a lane between two operations, ms: some hundred operations a second, which leaves room for the faults. */
 const PACE_MS = 12;
-/** In zones this program also carries every byte of the clients, and of etcd. */
-const ZONES_PACE_MS = 100;
+
+/**
+ * In zones this program also carries every byte of the clients, and of etcd. It takes one new connection for each turn of its loop,
+ * so the more clients have to dial at once, the shorter its turns have to be.
+ */
+function zonesPaceMs(clients: number): number {
+  return Math.max(100, 2 * clients);
+}
 
 /** Returns the command that draws the same rounds, on a machine with the same programs. */
 function commandOf(flags: ChaosFlags, { seed }: ChaosSummary): string {
@@ -186,7 +192,7 @@ async function inject<C extends ChaosCluster>(stage: Stage<C>, flags: ChaosFlags
       mixed: flags.mixed === undefined ? mixed : flags.mixed / 100,
       ...(flags.together === undefined ? {} : { together: flags.together }),
       clients: flags.clients,
-      paceMs: flags.etcd ? ZONES_PACE_MS : PACE_MS,
+      paceMs: flags.etcd ? zonesPaceMs(flags.clients) : PACE_MS,
       zones: flags.etcd,
       tuning: {
         slack: flags.slack ?? 1,

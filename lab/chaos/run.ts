@@ -147,6 +147,8 @@ const GAP_MS = 50;
 const CHECK_MS = 900_000;
 /** Time of one operation: long enough for a failover, so that probes show it as one gap. */
 const OPERATION_MS = 10_000;
+/** Load before the first round in zones, for each client, ms: while all processes still compile, a bound would measure that. */
+const WARM_MS = 100;
 
 /** What a driver is known by when its fault is on. */
 type Kind = Pick<FaultDriver, 'kind' | 'family' | 'planned' | 'destroys' | 'damages'>;
@@ -242,16 +244,21 @@ class Run<C extends ChaosCluster> {
     this.options.on?.(event);
   }
 
+  /** Ends early when the run is interrupted. */
+  async #pause(ms: number): Promise<void> {
+    const { signal } = this.options;
+    await delay(ms, undefined, signal ? { signal } : {}).catch(() => {});
+  }
+
   async rounds(): Promise<void> {
     const { seed, seconds, drivers, mixed, rounds = Number.POSITIVE_INFINITY } = this.options;
+    if (this.options.zones === true) await this.#pause(this.options.clients * WARM_MS);
     const until = performance.now() + seconds * 1_000;
     let number = 0;
     for (const round of planRounds(seed, drivers, mixed, this.options)) {
       if (number >= rounds || performance.now() >= until || this.#aborted) return;
       number += 1;
-      await delay(round.calmMs, undefined, this.options.signal ? { signal: this.options.signal } : {}).catch(
-        () => {},
-      );
+      await this.#pause(round.calmMs);
       if (this.#aborted) return;
       // Also what ended by itself since the last round: one fault begins where all is well.
       if ((await this.#recover('the calm')) === null) return;

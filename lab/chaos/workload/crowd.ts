@@ -7,7 +7,7 @@ import { keysIn, VERIFY_MS, type Workbench, type Workload } from './workbench.ts
 /** What its keys begin with. */
 export const CROWD = 'crowd';
 /** Writes a second of all clients together, and as many reads: more clients do not take the processor from the cluster. */
-const PER_SECOND = 200;
+const PER_SECOND = 50;
 
 /** One lane that writes and one that reads for each client. */
 export class Crowd implements Workload {
@@ -22,8 +22,10 @@ export class Crowd implements Workload {
       // Clients of both kinds in every partition.
       const key = keysIn((at >> 1) % partitions, partitions, 1, `${CROWD}-${at}`)[0]!;
       this.#keys.push(key);
-      bench.lane(() => bench.client(at).put(key, bench.value()), paceMs);
-      bench.lane(() => bench.client(at).get(key), paceMs);
+      // Not all at the same moment.
+      const firstMs = (paceMs * at) / clients;
+      bench.lane(() => bench.client(at).put(key, bench.value()), paceMs, firstMs);
+      bench.lane(() => bench.client(at).get(key), paceMs, firstMs + paceMs / 2);
     }
   }
 

@@ -131,15 +131,16 @@ export class Workbench {
   }
 
   /**
-   * Duplicates `step` until the lanes are stopped, with pauses. An operation that fails is in the history and no trouble of the
-   * lane's, except that another error than RingkeepError ends the run.
+   * Repeats `step` from `firstMs` on until the lanes are stopped, with pauses. An operation that fails is in the history and no trouble
+   * of the lane's, except that another error than RingkeepError ends the run.
    */
-  lane(step: () => Promise<unknown>, paceMs = this.options.paceMs): void {
-    this.#lanes.push(this.#repeat(step, paceMs));
+  lane(step: () => Promise<unknown>, paceMs = this.options.paceMs, firstMs = 0): void {
+    this.#lanes.push(this.#repeat(step, paceMs, firstMs));
   }
 
-  async #repeat(step: () => Promise<unknown>, paceMs: number): Promise<void> {
+  async #repeat(step: () => Promise<unknown>, paceMs: number, firstMs: number): Promise<void> {
     const { random } = this.options;
+    if (firstMs > 0) await delay(firstMs);
     while (this.#running) {
       try {
         await step();
