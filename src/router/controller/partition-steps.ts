@@ -31,6 +31,8 @@ export function stepPartition(context: Context, state: PartitionState, now: numb
     return;
   }
   const problem = record.leader === null ? '' : leaderProblem(context, state, now);
+  // A leader that was only late is not written anew, so no record would end the complaint.
+  if (record.established && problem === '') state.unavailable = '';
   const unheard = compareFound(context, state);
   if (unheard !== '') {
     if (record.leader === null || problem !== '') state.unavailable = unheard;

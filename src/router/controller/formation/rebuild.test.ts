@@ -10,6 +10,23 @@ function settledCluster(partitions = 4): ScriptedCluster {
   return cluster;
 }
 
+describe('a controller that starts before the nodes', () => {
+  it('calls no partition unavailable whose leader was only late', () => {
+    const cluster = settledCluster();
+    const before = cluster.store.records();
+    cluster.stopControllers();
+    for (const id of THREE) cluster.node(id).up = false;
+    const { controller } = cluster.start({}, 9);
+    cluster.run(5_000);
+    const reasons = () => controller.status().partitions.map(({ unavailable }) => unavailable);
+    expect(reasons()[0]).toMatch(/^0 of 2 voters heard of since the start/);
+    for (const id of THREE) cluster.node(id).up = true;
+    cluster.run(5_000);
+    expect(cluster.store.records().some(({ epoch }, at) => epoch === before[at]!.epoch)).toBe(true);
+    expect(reasons()).toEqual(['', '', '', '']);
+  });
+});
+
 describe('a store that has lost everything', () => {
   it('is rebuilt from the promises of the nodes: same cluster, same voters, higher epochs', () => {
     const cluster = settledCluster();
