@@ -32,7 +32,8 @@ const DIRECTIONS = {
     services: ['shared'],
     'import-export': ['shared'],
     completion: ['shared'],
-    up: ['admin', 'shared'],
+    certs: ['shared'],
+    up: ['admin', 'certs', 'shared'],
     upgrade: ['admin', 'shared'],
   },
 
@@ -41,6 +42,7 @@ const DIRECTIONS = {
     codecs: ['protocol'],
     dial: ['codecs', 'protocol'],
     server: ['dial', 'codecs', 'protocol'],
+    guard: ['server', 'dial', 'protocol'],
     etcd: ['dial'],
   },
 
@@ -98,6 +100,8 @@ export const PURE = [
   '^src/cli/upgrade/(obstacles|plan)\\.ts$',
   '^src/client/engine/(retry-policy|dedup|cluster-view|routes)\\.ts$',
   '^src/common/(bytes|crc32c|damage|disk/disk|errors|format|hash|history|limits|native-hash|random|replica-choice|replica-id|text|topology|topology-cache)\\.ts$',
+  '^src/common/access/',
+  '^src/wire/guard/(buckets|rates|request-rights|table)\\.ts$',
   '^(lab/report|bench/workload|bench/report)/',
   '^lab/check/(model|interpret|plan|search|brute-force|minimize|key-check|describe|timeline|watch-check)\\.ts$',
   '^lab/chaos/(plan|figures|bounds|breaches|verdict|summary|text|cluster/health)\\.ts$',
@@ -114,9 +118,14 @@ const OWNERS = [
   [library('level|classic-level'), '^src/common/disk/'],
   [library('abstract-level'), '^src/level/'],
   [library('snappy'), '^src/common/tables/block'],
+  [library('jose'), '^src/wire/guard/providers'],
+  [library('@peculiar'), '^src/cli/certs/'],
   [library('pino'), '^src/common/log'],
   [library('prom-client'), '^src/common/metrics'],
-  ['^(node:)?fs(/promises)?$', '^src/(common/disk/node-disk|common/tables/files|cli/|testing/)'],
+  [
+    '^(node:)?fs(/promises)?$',
+    '^src/(common/disk/(node-disk|rotating-file|certificate-files)|common/tables/files|cli/|testing/)',
+  ],
 ];
 
 /** A room is a folder with an `index.ts`, its door. */

@@ -65,7 +65,7 @@ export default defineConfig({
           sequence: { groupOrder: 1 },
         },
       },
-      ...['etcd', 'disk', 'netns'].map((name) => ({
+      ...['etcd', 'secure', 'disk', 'netns'].map((name) => ({
         test: {
           name,
           include: [`test/${name}/**/*.test.ts`],

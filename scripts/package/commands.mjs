@@ -31,7 +31,7 @@ const STAND_INS = {
 };
 
 /** Libraries that servers load from node_modules: they have add-ons, or few servers ever need them. */
-const APART = /^(@node-rs\/|@grpc\/proto-loader$|(level|snappy)$)/;
+const APART = /^(@node-rs\/|@grpc\/proto-loader$|@peculiar\/|(level|snappy|reflect-metadata)$)/;
 
 const namesIn = (file) => COMMANDS.filter(({ bundle }) => bundle === file).flatMap(({ names }) => names);
 

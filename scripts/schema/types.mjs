@@ -10,12 +10,15 @@ export const NARROWED = {
   'Failure.outcome': 'Outcome',
   'Receipt.durability': "'leader' | 'quorum' | 'all'",
   'ReplicaReport.state': 'ReplicaState',
+  'Security.tls': "'on' | 'both' | 'off'",
   'MoveTopologyReply.state': "'possible' | 'moved' | 'there'",
 };
 /** Fields that a sender may leave out, beside the members of oneofs. */
 const OPTIONAL = {
   Hello: ['router'],
   Welcome: ['term', 'standby'],
+  Heartbeat: ['security'],
+  NodeStatus: ['security'],
   ServerMessage: ['routers'],
   ControllerMessage: ['routers'],
   Request: ['condition', 'idempotencyKey', 'sharedReads', 'saltIn', 'saltSet', 'beside'],

@@ -4,6 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { Command, CommanderError } from 'commander';
+import { masked } from '../common/secrets.ts';
 import { rowsFor } from './commands.ts';
 import { dashHint } from './dash-hint.ts';
 import { EXIT, endOnClosedOutput, type SetStatus, showError } from './shared/index.ts';
@@ -29,7 +30,7 @@ export async function buildProgram(argv: readonly string[], done: SetStatus): Pr
     .exitOverride()
     .configureOutput({
       outputError: (said, write) => {
-        const text = called === undefined ? said : said + dashHint(called, args, said);
+        const text = masked(called === undefined ? said : said + dashHint(called, args, said));
         if (!json) return write(text);
         const message = text.replace(/^error: /, '').trim();
         write(`${JSON.stringify({ error: { code: 'INVALID_ARGUMENT', message } })}\n`);

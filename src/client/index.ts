@@ -7,14 +7,13 @@
 // Exports only; the client is api/, and how an operation runs is engine/. The reference keeps Node's types in the published
 // declarations: they use EventEmitter and AsyncDisposable, which a project that names no types does not know.
 /// <reference types="node" preserve="true" />
-import { grpcConnector } from '../wire/dial/index.ts';
-import { type ConnectOptions, createClient, type RingkeepClient } from './api/index.ts';
+import { type ConnectOptions, connectClient, type RingkeepClient } from './api/index.ts';
 
 /**
  * Creates a client of a cluster. Connects when it is first used, so a wrong address shows as UNAVAILABLE of
  * the first operation, or of `ready()`.
  *
- * @param target a URL of one or more addresses, `ringkeep://HOST:PORT,HOST:PORT`, or options with `endpoints`
+ * @param target a URL of one or more addresses, `ringkeep://HOST:PORT,HOST:PORT` (with TLS `ringkeeps://`), or options with `endpoints`
  * @throws RingkeepError INVALID_ARGUMENT for a bad address or option
  * @example
  * const db = connect('ringkeep://127.0.0.1:7400');
@@ -23,9 +22,11 @@ import { type ConnectOptions, createClient, type RingkeepClient } from './api/in
  * await db.close();
  * @example
  * const db = connect({ endpoints: ['10.0.0.1:7400', '10.0.0.2:7400'], mode: 'direct' });
+ * @example
+ * const db = connect('ringkeeps://db.example.com:7400', { username: 'ada', password: 'correct horse' });
  */
 export function connect(target: string | ConnectOptions, options?: Partial<ConnectOptions>): RingkeepClient {
-  return createClient(grpcConnector, target, options);
+  return connectClient(target, options);
 }
 
 export {
@@ -46,6 +47,7 @@ export type {
   SaltedKeyFigures,
 } from '../wire/protocol/index.ts';
 export {
+  type AccessOptions,
   type ClientAdmin,
   type ConnectOptions,
   type HotOptions,
@@ -55,6 +57,7 @@ export {
   type SaltCounterOptions,
   type SaltedKey,
   type SaltOptions,
+  type TlsOptions,
   type UnsaltOptions,
 } from './api/index.ts';
 export {

@@ -49,7 +49,11 @@ export const ERROR_CODES = {
   NOT_READY: 'The cluster has not been formed yet.',
   DIRECTORY_IN_USE: 'Another process holds the data directory.',
   ADDRESS_IN_USE: 'The port is taken.',
-  INSECURE_LISTEN: 'A listen address other than loopback needs --insecure.',
+  INSECURE_LISTEN: 'A listen address other than loopback needs TLS, or --insecure.',
+  TLS_FAILED: 'One side speaks TLS and the other does not, or the certificate of a server is not trusted.',
+  UNAUTHENTICATED: 'The password, token or certificate is missing, wrong, revoked or has run out.',
+  PERMISSION_DENIED: 'No role of the caller gives the right that the call needs.',
+  RATE_LIMITED: 'The user or the keyspace is over its rate; retry after `retryAfterMs`.',
   INTERNAL: 'An unexpected failure; the log has the details.',
 } as const;
 

@@ -308,3 +308,17 @@ export const DISK_RESERVE_BYTES = 192 * 1024 * 1024;
 
 /** A batch that the store takes longer for than this counts as slow: the usual ones take single ms. */
 export const SLOW_BATCH_MS = 100;
+
+// ------------------------------------------------------------ secure clusters
+
+/** Users, roles and tokens are one document in the cluster's record, which has to fit into a request of etcd beside a plan of moves. */
+export const POLICY_BYTES_MAX = 256 * 1024;
+export const PASSWORD_LENGTH = { least: 8, most: 1_024 };
+/** Tokens of `ringkeep login` that a user has at a time; a further one ends the oldest. */
+export const LOGINS_MAX = 16;
+/** A password or token as it is sent. Providers put long lists of groups into theirs. */
+export const AUTHORIZATION_BYTES_MAX = 16 * 1024;
+/** Connections to a port with TLS that have not said what they carry; a further one ends the oldest. */
+export const HANDSHAKES_MAX = 1_024;
+/** From so long before its end a certificate is warned of. */
+export const CERTIFICATE_WARNING_MS = 30 * 24 * 3_600_000;

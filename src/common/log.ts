@@ -2,9 +2,11 @@
  * The log: one JSON line per event, `{level, time, process, node, event, ...}`, made for machines and readable by people.
  * It does not rotate, ship or sample.
  * INVARIANT: keys and values of users never appear in it; say partition, index, epoch, byte counts instead.
+ * INVARIANT: passwords and tokens in a text, such as a URL, are masked.
  */
 import { type DestinationStream, pino } from 'pino';
 import { RingkeepError } from './errors.ts';
+import { masked } from './secrets.ts';
 
 export const LOG_LEVELS = ['trace', 'debug', 'info', 'warn', 'error', 'fatal', 'silent'] as const;
 export type LogLevel = (typeof LOG_LEVELS)[number];
@@ -43,9 +45,9 @@ export function levelFromEnvironment(environment: NodeJS.ProcessEnv = process.en
 }
 
 function errorFields(error: Error): Record<string, unknown> {
-  const fields: Record<string, unknown> = { name: error.name, message: error.message };
+  const fields: Record<string, unknown> = { name: error.name, message: masked(error.message) };
   if (error instanceof RingkeepError) Object.assign(fields, { code: error.code, outcome: error.outcome });
-  else fields.stack = error.stack;
+  else fields.stack = error.stack && masked(error.stack);
   if (error.cause instanceof Error) fields.cause = errorFields(error.cause);
   return fields;
 }
@@ -53,7 +55,8 @@ function errorFields(error: Error): Record<string, unknown> {
 function prepare(fields: LogFields | undefined): Record<string, unknown> {
   const prepared: Record<string, unknown> = {};
   for (const [name, value] of Object.entries(fields ?? {})) {
-    prepared[name] = value instanceof Error ? errorFields(value) : value;
+    if (value instanceof Error) prepared[name] = errorFields(value);
+    else prepared[name] = typeof value === 'string' ? masked(value) : value;
   }
   return prepared;
 }

@@ -7,11 +7,13 @@
 import {
   ACK_DEFAULTS,
   type AckLevel,
+  laterAccess,
   MOVE_SETTINGS,
   type NodeRecord,
   noteNode,
   type PartitionRecord,
   type RouterRecord,
+  type StoredAccess,
   type Topology,
 } from './topology.ts';
 
@@ -25,8 +27,10 @@ export function isNewer(candidate: PartitionRecord, known: PartitionRecord | und
 /** One change that says what two say, the later one last. */
 export function joined(before: Topology | null, change: Topology): Topology {
   if (before === null) return change;
+  const access = laterAccess(before.access, change.access);
   return {
     ...change,
+    ...(access && { access }),
     acks: change.acks ?? before.acks ?? null,
     moves: change.moves ?? before.moves ?? null,
     routers: change.routers?.length ? change.routers : (before.routers ?? []),
@@ -48,6 +52,8 @@ export class TopologyCache {
   moves = MOVE_SETTINGS;
   /** Empty: there is only one. */
   routers: readonly RouterRecord[] = [];
+  /** The latest that was told. */
+  access: StoredAccess | null = null;
   #keyspaceAcks: ReadonlyMap<string, AckLevel> = new Map();
   readonly #nodes = new Map<string, NodeRecord>();
   readonly #records = new Map<number, PartitionRecord>();
@@ -78,6 +84,7 @@ export class TopologyCache {
     }
     if (topology.full || topology.moves) this.moves = topology.moves ?? MOVE_SETTINGS;
     if (topology.full || topology.routers?.length) this.routers = topology.routers ?? [];
+    this.access = laterAccess(this.access, topology.access);
     this.revision = Math.max(this.revision, topology.revision);
     for (const node of topology.nodes) noteNode(this.#nodes, node);
     const news: PartitionRecord[] = [];
@@ -101,6 +108,7 @@ export class TopologyCache {
       acks: this.#acks,
       moves: this.moves,
       routers: this.routers,
+      ...(this.access && { access: this.access }),
       nodes: [...this.#nodes.values()],
       records: [...this.#records.values()].sort((a, b) => a.partition - b.partition),
     };

@@ -138,6 +138,30 @@ export interface KeyspaceAck {
 /** What holds where nobody has set anything. */
 export const ACK_DEFAULTS: AckDefaults = { cluster: 'ACK_QUORUM', keyspaces: [] };
 
+/** Users, roles, tokens and rates of a secure cluster. */
+export interface StoredAccess {
+  /** The higher one counts. It is at least the time of the change, so that it also grows beyond what a restored store has forgotten. */
+  readonly revision: number;
+  /** A `Policy` of access/policy.ts, as JSON. */
+  readonly policy: string;
+}
+
+/** Returns the later of two; null if there is neither. */
+export function laterAccess(one?: StoredAccess | null, other?: StoredAccess | null): StoredAccess | null {
+  return ((other?.revision ?? 0) > (one?.revision ?? 0) ? other : one) ?? null;
+}
+
+/** Returns a topology as it may be told to anybody. */
+export function withoutAccess<T extends Topology | null | undefined>(topology: T): T {
+  return topology?.access ? { ...topology, access: null } : topology;
+}
+
+/** Returns a change that tells nothing but `news`. */
+export function changeOf(topology: Topology, news: Pick<Topology, 'routers' | 'access'>): Topology {
+  const nothing = { nodes: [], records: [], acks: null, moves: null, routers: [] };
+  return { ...withoutAccess(topology), full: false, ...nothing, ...news };
+}
+
 /** A whole topology (`full`) or the records that changed. `revision` grows with every change of any record. */
 export interface Topology {
   readonly clusterId: string;
@@ -153,6 +177,8 @@ export interface Topology {
   readonly moves?: MoveSettings | null;
   /** All of them. None: in a change, as before; in a full topology, there is only one. */
   readonly routers?: readonly RouterRecord[];
+  /** None: as before. It has hashes of secrets: only nodes and routers are told it, and only by TLS. */
+  readonly access?: StoredAccess | null;
 }
 
 /** Returns the number of replicas that make a quorum of `voters` voters. */

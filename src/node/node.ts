@@ -5,15 +5,23 @@
  */
 
 import { DiskError } from '../common/disk/disk.ts';
-import type { RingkeepError } from '../common/errors.ts';
+import { RingkeepError } from '../common/errors.ts';
 import * as limits from '../common/limits.ts';
 import { createLog, type Log } from '../common/log.ts';
 import { onPulse } from '../common/pulse.ts';
 import type { StoreDamage } from '../common/tables/index.ts';
-import type { Topology } from '../common/topology.ts';
+import { changeOf, type StoredAccess, type Topology } from '../common/topology.ts';
 import { VERSION } from '../common/version.ts';
-import { advertisedLoopback, checkOwnAddresses } from '../wire/dial/index.ts';
 import {
+  advertisedLoopback,
+  checkOwnAddresses,
+  grpcConnector,
+  isExposed,
+  mayListenAnywhere,
+} from '../wire/dial/index.ts';
+import { ClusterGuard, exposeSecurity, securityOf } from '../wire/guard/index.ts';
+import {
+  type Connector,
   type ControllerMessage,
   type Heartbeat,
   type Hello,
@@ -30,6 +38,7 @@ import { NodeCore } from './core/index.ts';
 import { Findings } from './damage/index.ts';
 import { type Format, TopologyFile } from './meta/index.ts';
 import {
+  AccessRelay,
   adminService,
   ControllerLinks,
   CoreRunner,
@@ -56,12 +65,17 @@ export type { RunningNode };
 const SPACE_CHECK_MS = 500;
 /** Between two looks at how large replicas are. */
 const FIGURES_MS = 5_000;
+/** Between two looks at whether a controller tells of the policy. */
+const RELAY_MS = 500;
 
 class NodeShell {
   readonly options: NodeOptions;
   readonly log: Log;
   readonly #findings: Findings;
   readonly #directory: NodeDirectory;
+  readonly #guard: ClusterGuard | null;
+  readonly #connector: Connector;
+  readonly #isExposed: boolean;
   #damage!: DamageService;
   #stats!: ReplicaStats;
   #runner!: CoreRunner;
@@ -86,6 +100,10 @@ class NodeShell {
     this.options = options;
     this.log = log;
     this.#findings = findings;
+    const { security, id: name, dataDirectory } = options;
+    this.#guard = security ? new ClusterGuard(security, { role: 'node', name }, dataDirectory, log) : null;
+    this.#connector = this.#guard?.connector ?? grpcConnector;
+    this.#isExposed = isExposed(options);
     this.#directory = new NodeDirectory(options, log, findings);
     this.failed = new Promise((resolve) => {
       this.#fail = resolve;
@@ -96,9 +114,14 @@ class NodeShell {
   }
 
   async start(hopeless: StoreDamage | null): Promise<Opening> {
-    await this.#directory.open(hopeless, (damage) => this.#metDamage(damage));
-    this.#makeRunner();
-    await this.#recover();
+    try {
+      await this.#directory.open(hopeless, (damage) => this.#metDamage(damage));
+      this.#makeRunner();
+      await this.#recover();
+    } catch (error) {
+      this.#guard?.close();
+      throw error;
+    }
     await this.#listen().catch(async (error: unknown) => {
       await this.#kill();
       throw error;
@@ -177,6 +200,7 @@ class NodeShell {
     this.#runner = new CoreRunner(core, this.#directory.store, outputs, options.surroundings?.wall);
     this.#damage = new DamageService(this.#runner, this.#directory, this.#findings);
     this.#peers = new PeerLinks({
+      connector: this.#connector,
       nodeId: options.id,
       overrides: options.peers ?? new Map(),
       hello: (expectedNode) => this.#hello(expectedNode),
@@ -191,6 +215,7 @@ class NodeShell {
         this.#runner.replies,
       );
       this.#findings.register(this.#metrics.registry, () => this.#damage.report());
+      if (this.#guard !== null) exposeSecurity(this.#metrics.registry, this.#guard);
     }
     this.#watchers = new TopologyWatchers(() => core.topology());
     this.#topologyFile = new TopologyFile(this.#directory.disk, (error) =>
@@ -231,6 +256,7 @@ class NodeShell {
     const { wal, replicas, entries, lastLsn } = opened;
     runner.attachWal(wal);
     runner.run((core) => core.restore({ replicas, entries, store, lastLsn, topology }));
+    if (topology !== null) this.#guard?.follow(topology.access);
   }
 
   async #listen(): Promise<void> {
@@ -244,17 +270,27 @@ class NodeShell {
       },
       topology: this.#watchers.service,
       replication: this.#peers.service,
-      admin: adminService(
-        this.#runner,
-        this.#directory.store,
-        () => this.#status(),
-        () => ({ ...this.#figures(), storage: this.#storage(), damage: this.#damage.report() }),
-        (partitions) => this.#damage.giveUp(partitions),
-      ),
+      admin: {
+        ...adminService(
+          this.#runner,
+          this.#directory.store,
+          () => this.#status(),
+          () => ({ ...this.#figures(), storage: this.#storage(), damage: this.#damage.report() }),
+          (partitions) => this.#damage.giveUp(partitions),
+        ),
+        ...(this.#guard && {
+          tellAccess: async (_peer, access) => {
+            if (access === null || !this.#takeAccess(access))
+              throw new RingkeepError('NOT_READY', 'the node knows no topology yet');
+            return {};
+          },
+        }),
+      },
     };
+    const door = { insecure: mayListenAnywhere(options), guard: this.#guard ?? undefined };
     this.#server = await createServer({
       listen: options.listen,
-      insecure: options.insecure ?? false,
+      ...door,
       identity: () => this.#identity(),
       services: options.surroundings?.intercept(services) ?? services,
     });
@@ -262,7 +298,7 @@ class NodeShell {
     if (options.httpListen === undefined || this.#metrics === null) return;
     this.#http = await createHttpServer({
       listen: options.httpListen,
-      insecure: options.insecure ?? false,
+      ...door,
       registry: this.#metrics.registry,
       health: () => ({ healthy: !this.#draining, ...this.#figures() }),
       pages: { '/hot': async () => hotJson(hotFigures(hotOf(this.#runner, 0))) },
@@ -279,27 +315,32 @@ class NodeShell {
         replica.rowsBytes = bytes;
       },
     );
-    this.#controllers = new ControllerLinks(this.options, this.log, {
-      hello: () => this.#hello(''),
-      opening: () => ({
-        register: {
-          address: this.#address,
-          clientAddress: this.#clientAddress,
-          zone: this.options.zone ?? '',
-          pid: process.pid,
-          admittedBoot: this.#format.admittedBoot,
-          runs: this.#format.runs,
-          durableLsn: this.#format.toldLogEnd(this.#directory.opened.wal.durableLsn()),
-          joins: this.options.joins ?? false,
-        },
-        reports: this.#runner.core.openingReports(),
-        topology: this.#runner.core.topology(),
-      }),
-      heartbeat: (sequence) => this.#heartbeat(sequence),
-      welcomed: (welcome) => this.#welcomed(welcome),
-      message: (message) => this.#controllerMessage(message),
-      refused: (error) => this.#refused(error),
-    });
+    this.#controllers = new ControllerLinks(
+      this.options,
+      this.log,
+      {
+        hello: () => this.#hello(''),
+        opening: () => ({
+          register: {
+            address: this.#address,
+            clientAddress: this.#clientAddress,
+            zone: this.options.zone ?? '',
+            pid: process.pid,
+            admittedBoot: this.#format.admittedBoot,
+            runs: this.#format.runs,
+            durableLsn: this.#format.toldLogEnd(this.#directory.opened.wal.durableLsn()),
+            joins: this.options.joins ?? false,
+          },
+          reports: this.#runner.core.openingReports(),
+          topology: this.#runner.core.topology(),
+        }),
+        heartbeat: (sequence) => this.#heartbeat(sequence),
+        welcomed: (welcome) => this.#welcomed(welcome),
+        message: (message) => this.#controllerMessage(message),
+        refused: (error) => this.#refused(error),
+      },
+      this.#connector,
+    );
     this.#controllers.learn(topology?.routers ?? []);
     this.#runner.startTicks((isResting) => {
       this.#controllers?.tick(isResting);
@@ -307,6 +348,29 @@ class NodeShell {
     });
     this.#every(SPACE_CHECK_MS, () => this.#checkSpace());
     this.#every(FIGURES_MS, () => void this.#stats.look());
+    if (this.#guard !== null) this.#relayAccess();
+  }
+
+  #relayAccess(): void {
+    const relay = new AccessRelay({
+      connector: this.#connector,
+      overrides: this.options.peers,
+      hello: (expectedNode) => this.#hello(expectedNode),
+      others: () => this.#runner.core.topology()?.nodes.filter(({ id }) => id !== this.options.id) ?? [],
+      take: (access) => this.#takeAccess(access),
+    });
+    this.#every(RELAY_MS, () => relay.follow(!this.#controllers!.attached));
+    this.#stopTimers.push(() => relay.follow(false));
+  }
+
+  /** Takes a policy that has not come from the controller. Returns whether the node goes by it, or by a later one. */
+  #takeAccess(access: StoredAccess): boolean {
+    const known = this.#runner.core.topology();
+    if (known === null) return false;
+    if (access.revision > (known.access?.revision ?? 0))
+      this.#runner.run((core) => core.topologyPushed(changeOf(known, { access })));
+    this.#guard?.follow(access);
+    return true;
   }
 
   #every(periodMs: number, run: () => void): void {
@@ -339,16 +403,32 @@ class NodeShell {
   }
 
   #heartbeat(sequence: number): Heartbeat {
-    const { diskBytes, diskFull, draining } = this.#status();
+    const { diskBytes, diskFull, draining, security } = this.#status();
     const durableLsn = this.#format.toldLogEnd(this.#directory.opened.wal.durableLsn());
     const { full } = this.#runner.core.room;
     const figures = this.#stats.news();
-    return { sequence, draining, diskBytes, diskFull: diskFull || full, durableLsn, figures };
+    return {
+      sequence,
+      draining,
+      diskBytes,
+      diskFull: diskFull || full,
+      durableLsn,
+      figures,
+      ...(security && { security }),
+    };
   }
 
   #status(): NodeStatus {
     const diskBytes = this.#directory.opened.wal.bytes() + this.#directory.store.stats().tableBytes;
-    return { id: this.options.id, diskBytes, diskFull: this.#runner.core.diskFull, draining: this.#draining };
+    const { diskFull } = this.#runner.core;
+    const security = securityOf(this.#guard, this.#isExposed);
+    return {
+      id: this.options.id,
+      diskBytes,
+      diskFull,
+      draining: this.#draining,
+      ...(security && { security }),
+    };
   }
 
   #figures() {
@@ -436,6 +516,7 @@ class NodeShell {
     this.#watchers.push(change);
     const full = this.#runner.core.topology();
     if (full === null) return;
+    this.#guard?.follow(full.access);
     this.#controllers?.learn(full.routers ?? []);
     this.#topologyFile.save(full);
   }
@@ -475,6 +556,7 @@ class NodeShell {
     this.#fallSilent();
     this.#topologyFile.close();
     await this.#http?.stop();
+    this.#guard?.close();
     await this.#directory.close();
     this.#runner.clearTimers();
     this.log.info('node_stopped');

@@ -10,6 +10,7 @@ import {
   type Hello,
   type HotReply,
   type Peer,
+  type Security,
   type StatusReply,
 } from '../wire/protocol/index.ts';
 import type { ControllerStatus } from './controller/index.ts';
@@ -44,6 +45,8 @@ export interface OwnFigures {
   /** Where it has the topology from, as `--topology` says it, and what keeps it from there; empty: nothing. */
   readonly store: string;
   readonly storeTrouble: string;
+  /** Absent: plain text on loopback. */
+  readonly security?: Security | undefined;
   readonly proxy: ProxyStats;
   readonly watchers: number;
 }
@@ -69,7 +72,7 @@ export interface AdminSources {
 
 /** A status is wanted most when something is wrong: the controller is not waited for long. */
 const STATUS_MS = 1_000;
-const ORDER_MS = 10_000;
+export const ORDER_MS = 10_000;
 const MOVE_MS = 60_000;
 const NO_CONTROLLER_RETRY_MS = 500;
 
@@ -97,34 +100,39 @@ function ownStatus(sources: AdminSources): StatusReply {
   };
 }
 
+/** A follower may follow a router that is not the controller, and that one may think the same of it. */
+function passesOn(sources: AdminSources, peer: Peer | null): string | undefined {
+  return peer?.hello.role === 'router' ? undefined : sources.controllerAddress();
+}
+
+/** Has something done by the controller, here or there; `peer` null: for this router itself. Rejects with RingkeepError NOT_READY without one. */
+export async function atController<T>(
+  sources: AdminSources,
+  peer: Peer | null,
+  here: (shell: ControllerShell) => T | Promise<T>,
+  there: (address: string) => Promise<T>,
+): Promise<T> {
+  const shell = sources.shell();
+  if (shell !== null) return here(shell);
+  const none = (why: string) =>
+    new RingkeepError('NOT_READY', `there is no controller at present; ${why}`, 'not_applied', {
+      retryAfterMs: NO_CONTROLLER_RETRY_MS,
+    });
+  const address = passesOn(sources, peer);
+  if (address === undefined) throw none(`waiting for ${sources.controllerStatus().waitingFor}`);
+  return there(address).catch((error: RingkeepError) => {
+    if (error.code !== 'UNAVAILABLE') throw error;
+    const text = `the controller at ${address} does not answer: ${describe(error)}`;
+    throw new RingkeepError('NOT_READY', text, error.outcome, { retryAfterMs: NO_CONTROLLER_RETRY_MS });
+  });
+}
+
 /** Returns the handlers. */
 export function routerAdmin(sources: AdminSources): AdminHandler {
   const { connector, seat, hello } = sources;
-  /** A follower may follow a router that is not the controller, and that one may think the same of it. */
-  const passesOn = (peer: Peer): string | undefined =>
-    peer.hello.role === 'router' ? undefined : sources.controllerAddress();
-  const atController = async <T>(
-    peer: Peer,
-    here: (shell: ControllerShell) => T | Promise<T>,
-    there: (address: string) => Promise<T>,
-  ): Promise<T> => {
-    const shell = sources.shell();
-    if (shell !== null) return here(shell);
-    const none = (why: string) =>
-      new RingkeepError('NOT_READY', `there is no controller at present; ${why}`, 'not_applied', {
-        retryAfterMs: NO_CONTROLLER_RETRY_MS,
-      });
-    const address = passesOn(peer);
-    if (address === undefined) throw none(`waiting for ${sources.controllerStatus().waitingFor}`);
-    return there(address).catch((error: RingkeepError) => {
-      if (error.code !== 'UNAVAILABLE') throw error;
-      const text = `the controller at ${address} does not answer: ${describe(error)}`;
-      throw new RingkeepError('NOT_READY', text, error.outcome, { retryAfterMs: NO_CONTROLLER_RETRY_MS });
-    });
-  };
   return {
     status: async (peer) => {
-      const address = sources.shell() === null ? passesOn(peer) : undefined;
+      const address = sources.shell() === null ? passesOn(sources, peer) : undefined;
       const told = address && (await connector.adminStatus(address, hello(), STATUS_MS).catch(() => null));
       if (!told) return ownStatus(sources);
       return { ...told, json: JSON.stringify({ ...JSON.parse(told.json || '{}'), ...sources.own() }) };
@@ -134,12 +142,14 @@ export function routerAdmin(sources: AdminSources): AdminHandler {
     },
     setAck: (peer, change) =>
       atController(
+        sources,
         peer,
         (shell) => shell.setAck(change),
         (at) => connector.setAck(at, hello(), change, ORDER_MS),
       ),
     moves: (peer, request) =>
       atController(
+        sources,
         peer,
         (shell) => shell.moves(request),
         (at) => connector.moves(at, hello(), request, ORDER_MS),
@@ -147,6 +157,7 @@ export function routerAdmin(sources: AdminSources): AdminHandler {
     hot: (_peer, limit) => sources.hot(limit),
     scrub: (peer, order) =>
       atController(
+        sources,
         peer,
         () => sources.scrubs.answer(order),
         (at) => connector.scrub(at, hello(), order, ORDER_MS),
@@ -155,6 +166,7 @@ export function routerAdmin(sources: AdminSources): AdminHandler {
       seat.isMoving
         ? seat.move(move)
         : atController(
+            sources,
             peer,
             () => seat.move(move),
             (at) => connector.moveTopology(at, hello(), move, MOVE_MS),

@@ -7,6 +7,7 @@ import type { Log, LogLevel } from '../common/log.ts';
 import { ACK_DEFAULTS, type AckLevel, type Topology } from '../common/topology.ts';
 import { checkOwnAddresses, parseAddress } from '../wire/dial/index.ts';
 import type { EtcdAccess } from '../wire/etcd/index.ts';
+import { filesOf, type SecurityOptions } from '../wire/guard/index.ts';
 import type { Services } from '../wire/protocol/index.ts';
 import type { BootstrapOptions, ControllerOptions } from './controller/index.ts';
 import type { ProxyLimits } from './proxy/index.ts';
@@ -30,6 +31,8 @@ export interface RouterOptions {
   readonly advertiseClient?: string;
   /** Allows addresses that other machines can reach. */
   readonly insecure?: boolean;
+  /** Absent: plain text, and everybody is let in. */
+  readonly security?: SecurityOptions | undefined;
   /** A new cluster is formed once this many nodes are here; default: the replication factor. */
   readonly initialNodes?: number;
   /** Of a new cluster; an existing one keeps its own. */
@@ -108,5 +111,10 @@ export function settingsOf(options: RouterOptions): RouterSettings {
   checkOwnAddresses({ ...options, listen }, !isAlone);
   const port = parseAddress(listen, { listen: true }).port || randomBytes(3).toString('hex');
   const id = options.id ?? (isAlone ? 'router' : `${hostname().slice(0, 56)}-${port}`);
-  return { id, listen, protocolMax, bootstrap, place, access: etcdAccess(options.etcd ?? {}) };
+  const { security } = options;
+  const own = security && {
+    files: filesOf(security, { role: 'router', name: id }),
+    mayBePlain: security.allowPlain === true,
+  };
+  return { id, listen, protocolMax, bootstrap, place, access: etcdAccess(options.etcd ?? {}, own) };
 }

@@ -14,10 +14,19 @@ import * as limits from '../common/limits.ts';
 import { createLog, type Log } from '../common/log.ts';
 import { onPulse } from '../common/pulse.ts';
 import { createRandom } from '../common/random.ts';
-import { ACK_DEFAULTS, type NodeRecord, type RouterRecord, type Topology } from '../common/topology.ts';
-import { VERSION } from '../common/version.ts';
-import { grpcConnector, isWildcard, parseAddress } from '../wire/dial/index.ts';
 import {
+  ACK_DEFAULTS,
+  changeOf,
+  type NodeRecord,
+  type RouterRecord,
+  type StoredAccess,
+  type Topology,
+} from '../common/topology.ts';
+import { VERSION } from '../common/version.ts';
+import { grpcConnector, isExposed, isWildcard, mayListenAnywhere, parseAddress } from '../wire/dial/index.ts';
+import { ClusterGuard, exposeSecurity, securityOf } from '../wire/guard/index.ts';
+import {
+  type Connector,
   describe,
   type Hello,
   type HotReply,
@@ -34,6 +43,7 @@ import {
 } from '../wire/server/index.ts';
 import { Controller, type ControllerStatus } from './controller/index.ts';
 import { RequestProxy } from './proxy/index.ts';
+import { type AccessSources, routerAccess } from './router-access.ts';
 import { routerAdmin } from './router-admin.ts';
 import { createRouterMetrics } from './router-metrics.ts';
 import { type RouterOptions, type RouterSettings, settingsOf } from './router-options.ts';
@@ -45,7 +55,6 @@ import {
   ControlDesk,
   Knocks,
   KnownTopology,
-  routersChange,
   TopologyFeed,
   TopologyWatchers,
 } from './shell/index.ts';
@@ -82,6 +91,8 @@ class Router {
   readonly #options: RouterOptions;
   readonly #settings: RouterSettings;
   readonly #log: Log;
+  readonly #guard: ClusterGuard | null;
+  readonly #connector: Connector;
   readonly #known = new KnownTopology();
   readonly #desk: ControlDesk;
   readonly #seat: Seat;
@@ -101,7 +112,9 @@ class Router {
   #isOver = false;
   #stopping: Promise<void> | undefined;
 
-  constructor(options: RouterOptions, settings: RouterSettings, log: Log) {
+  constructor(options: RouterOptions, settings: RouterSettings, guard: ClusterGuard | null, log: Log) {
+    this.#guard = guard;
+    this.#connector = guard?.connector ?? grpcConnector;
     this.#options = options;
     this.#settings = settings;
     this.#log = log;
@@ -111,7 +124,7 @@ class Router {
     const { protocolMax } = settings;
     const addressOf = (node: Pick<NodeRecord, 'id' | 'address'>): string => this.#addressOf(node);
     const unavailable = () => this.#desk.shell?.unavailable() ?? new Map<number, string>();
-    const connector = grpcConnector;
+    const connector = this.#connector;
     this.#watchers = new TopologyWatchers(
       () => this.#topology(),
       () => this.#followSeat(),
@@ -217,7 +230,7 @@ class Router {
       id: this.#settings.id,
       address: server.address,
       httpAddress: this.#http?.address ?? null,
-      url: `ringkeep://${this.#self().clientAddress || server.address}`,
+      url: `ringkeep${this.#guard ? 's' : ''}://${this.#self().clientAddress || server.address}`,
       get clusterId() {
         return known.clusterId;
       },
@@ -263,6 +276,7 @@ class Router {
     this.#fallSilent();
     await this.#http?.stop();
     await this.#seat.close();
+    this.#guard?.close();
     this.#log.info('router_stopped');
   }
 
@@ -280,10 +294,18 @@ class Router {
       return this.#failStop(new RingkeepError('WRONG_CLUSTER', text));
     }
     const topology = this.#known.take(told);
+    this.#guard?.follow(this.#known.access);
     this.#proxy.applyTopology(topology);
     this.#watchers.broadcast(topology);
     this.#options.surroundings?.onTopology(topology);
     if (clusterId === '') this.#announce();
+  }
+
+  /** Takes a policy ahead of the topology that will bring it. @throws RingkeepError NOT_READY */
+  #takeAccess(access: StoredAccess): void {
+    const known = this.#known.snapshot();
+    if (known === null) throw new RingkeepError('NOT_READY', 'the router knows no topology yet');
+    if (access.revision > (known.access?.revision ?? 0)) this.#takeTopology(changeOf(known, { access }));
   }
 
   /** The cluster exists, and so does the server: tell who asks for health, and what of the options does not count. */
@@ -353,7 +375,7 @@ class Router {
       if (this.#seat.place.kind === 'etcd') this.#knocks.tick();
       if (!isDeepStrictEqual(this.#roster(), this.#known.routers)) shell.tellRouters();
     } else if (was.controller && this.#known.routers.length > 0) {
-      this.#takeTopology(routersChange(this.#known.snapshot()!, this.#routers()));
+      this.#takeTopology(changeOf(this.#known.snapshot()!, { routers: this.#routers() }));
     }
   }
 
@@ -375,10 +397,15 @@ class Router {
 
   // ------------------------------------------------------------ services
 
+  #door(): { insecure: boolean; guard: ClusterGuard | undefined } {
+    const { listen } = this.#settings;
+    return { insecure: mayListenAnywhere({ ...this.#options, listen }), guard: this.#guard ?? undefined };
+  }
+
   #listen(): Promise<WireServer> {
     const { id, listen, protocolMax } = this.#settings;
-    const admin = routerAdmin({
-      ...{ connector: grpcConnector, seat: this.#seat, scrubs: this.#scrubs },
+    const sources: AccessSources = {
+      ...{ connector: this.#connector, seat: this.#seat, scrubs: this.#scrubs },
       shell: () => this.#desk.shell,
       controllerAddress: () => this.#feed.address,
       hello: () => this.#hello(),
@@ -390,13 +417,17 @@ class Router {
         ...{ pid: process.pid, id, version: VERSION, protocol: protocolMax },
         ...{ store: formatPlace(this.#seat.place), storeTrouble: this.#storeTrouble() },
         ...{ proxy: this.#proxy.stats(), watchers: this.#watchers.watchers },
+        security: securityOf(this.#guard, isExposed({ ...this.#options, listen })),
       }),
       hot: (limit) => this.#hot(limit),
-    });
+      addressOf: (process) => this.#addressOf(process),
+      take: (access) => this.#takeAccess(access),
+    };
+    const admin = { ...routerAdmin(sources), ...(this.#guard && routerAccess(this.#guard, sources)) };
     const services = { keyValue: this.#proxy, topology: this.#watchers, control: this.#desk, admin };
     return createServer({
       listen,
-      insecure: this.#options.insecure ?? false,
+      ...this.#door(),
       identity: () => ({
         clusterId: this.#known.clusterId,
         role: 'router',
@@ -424,6 +455,7 @@ class Router {
       server: () => server.stats(),
       watchers: () => this.#watchers.watchers,
     });
+    if (this.#guard !== null) exposeSecurity(registry, this.#guard);
     const health = (): Health => {
       const { shell } = this.#desk;
       const { mode, waitingFor } = this.#controllerStatus();
@@ -439,12 +471,12 @@ class Router {
       };
     };
     const pages = { '/hot': async () => hotJson(hotFigures(await this.#hot(0))) };
-    return createHttpServer({ listen, insecure: this.#options.insecure ?? false, registry, health, pages });
+    return createHttpServer({ listen, ...this.#door(), registry, health, pages });
   }
 
   #hot(limit: number): Promise<HotReply> {
     const ask = (node: NodeRecord, wanted: number): Promise<HotReply> =>
-      grpcConnector.hot(this.#addressOf(node), this.#hello(node.id), wanted, ADMIN_ASK_MS);
+      this.#connector.hot(this.#addressOf(node), this.#hello(node.id), wanted, ADMIN_ASK_MS);
     return askHot(this.#topology()?.nodes ?? [], limit, ({ id }) => id, ask);
   }
 }
@@ -458,7 +490,11 @@ export async function startRouter(options: RouterOptions): Promise<RunningRouter
   const settings = settingsOf(options);
   const level = options.logLevel === undefined ? {} : { level: options.logLevel };
   const log = (options.log ?? createLog({ process: 'router', ...level })).with({ node: settings.id });
-  const router = new Router(options, settings, log);
+  const { security, dataDirectory } = options;
+  const guard = security
+    ? new ClusterGuard(security, { role: 'router', name: settings.id }, dataDirectory, log)
+    : null;
+  const router = new Router(options, settings, guard, log);
   try {
     return await router.start();
   } catch (error) {

@@ -9,6 +9,7 @@ import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { createLog } from '../../src/common/log.ts';
 import type { Topology } from '../../src/common/topology.ts';
 import { startNode } from '../../src/node/node.ts';
+import type { NodeOptions } from '../../src/node/shell/index.ts';
 import {
   type RouterFigures,
   type RouterOptions,
@@ -16,7 +17,7 @@ import {
   startRouter,
 } from '../../src/router/index.ts';
 import { grpcConnector } from '../../src/wire/dial/index.ts';
-import { makeHello } from '../../src/wire/protocol/index.ts';
+import { type Connector, makeHello } from '../../src/wire/protocol/index.ts';
 
 export const CLIENT = makeHello({ role: 'client' });
 
@@ -67,11 +68,16 @@ export class Site {
   }
 
   /** Starts nodes that are told of these routers only. */
-  async startNodes(routers: readonly string[], ids = ['n1', 'n2', 'n3']): Promise<void> {
+  async startNodes(
+    routers: readonly string[],
+    ids = ['n1', 'n2', 'n3'],
+    options: Partial<NodeOptions> = {},
+  ): Promise<void> {
     for (const id of ids) {
       const node = await startNode({
         ...(await this.#common(id)),
         routers: routers.map((router) => this.address(router)),
+        ...options,
       });
       this.nodes.set(id, node);
       this.#ends.push(() => node.kill());
@@ -88,8 +94,12 @@ export class Site {
     return client;
   }
 
+  connector(): Connector {
+    return grpcConnector;
+  }
+
   async status(router: string): Promise<RouterFigures & { topology: Topology | null }> {
-    const { json, topology } = await grpcConnector.adminStatus(this.address(router), CLIENT, 3_000);
+    const { json, topology } = await this.connector().adminStatus(this.address(router), CLIENT, 3_000);
     return { ...JSON.parse(json), topology };
   }
 

@@ -21,6 +21,7 @@ import type { RouterOptions } from '../../router/index.ts';
 import { formatAddress, parseClusterUrl } from '../../wire/dial/index.ts';
 import { count, given, newClusterAckOption, type SetStatus, withJson } from '../shared/index.ts';
 import { type ProcessFlags, runService } from './process.ts';
+import { type SecurityFlags, secured, withSecurity } from './security.ts';
 
 const NODES_MAX = 1_000;
 /** Sizes of logs: a few records to a terabyte. */
@@ -43,7 +44,7 @@ type SizeName = 'valueBytesMax' | 'checkpointBytes' | 'walRetentionBytes' | 'wal
 type PaceName = 'scrubIntervalMs' | 'scrubBytesPerSecond' | 'tableCheckIntervalMs' | 'saltReadsPerSecond';
 type ShapeName = 'initialNodes' | 'partitions' | 'replicationFactor';
 
-interface ServiceFlags extends ProcessFlags {
+interface ServiceFlags extends ProcessFlags, SecurityFlags {
   readonly peer: ReadonlyMap<string, string>;
 }
 
@@ -80,7 +81,7 @@ function routersAt(url: string): readonly string[] {
 
 function collectRouters(text: string, earlier: readonly string[]): readonly string[] {
   // Taken for an address, a URL would leave the node waiting in silence.
-  return [...earlier, ...(/^(ringkeep|https?):\/\//.test(text) ? routersAt(text) : [text])];
+  return [...earlier, ...(/^(ringkeeps?|https?):\/\//.test(text) ? routersAt(text) : [text])];
 }
 
 function parseNodeId(text: string): string {
@@ -92,7 +93,7 @@ function withService(command: Command, listen: string): Command {
   const logLevel = new Option('--log-level <level>', 'what is logged to stderr').choices(LOG_LEVELS);
   const parentPid = new Option('--parent-pid <pid>', 'end with this process');
   return withJson(
-    command
+    withSecurity(command)
       .option('--listen <host:port>', 'address to listen on; port 0 takes a free one', listen)
       .option('--http-listen <host:port>', 'serve /metrics and /healthz there')
       .option('--advertise <host:port>', 'address that nodes and routers are told')
@@ -103,11 +104,7 @@ function withService(command: Command, listen: string): Command {
         collectPeer,
         new Map(),
       )
-      .option(
-        '--insecure',
-        'allow addresses that other machines can reach, though nothing is authenticated',
-        false,
-      )
+      .option('--insecure', 'take plain text from other machines, though nothing is authenticated', false)
       .option(
         '--protocol-max <n>',
         'speak at most this version of the protocol, as before an upgrade',
@@ -142,14 +139,21 @@ export function addNodeCommand(program: Command, done: SetStatus): void {
     .addHelpText(
       'after',
       '\nExample:\n  ringkeep node --id n1 --data /var/lib/ringkeep --listen 10.0.0.1:7401 \\\n' +
-        '    --router 10.0.0.9:7400 --insecure\n' +
+        '    --router 10.0.0.9:7400 --certs /etc/ringkeep\n' +
         '  ringkeep node --id n4 --data ./n4 --join ringkeep://127.0.0.1:7400\n',
     )
     .action(async ({ data, peer, router, join, ...flags }: NodeFlags) => {
       const routers = [...router, ...(join ?? [])];
       if (routers.length === 0)
         command.error("error: option '--router <host:port>' or '--join <url>' is needed");
-      const options = { ...flags, dataDirectory: data, routers, peers: peer, ...(join && { joins: true }) };
+      const options = {
+        ...flags,
+        dataDirectory: data,
+        routers,
+        peers: peer,
+        ...(join && { joins: true }),
+        security: secured(flags, data),
+      };
       // Loaded only where it runs: a router and the help do without it.
       const start = async (log: Log) => (await import('../../node/node.ts')).startNode({ ...options, log });
       done(await runService('node', flags, start));
@@ -187,7 +191,7 @@ export function addRouterCommand(program: Command, done: SetStatus): void {
     .addHelpText(
       'after',
       '\nExample:\n  ringkeep router --data /var/lib/ringkeep-router --listen 10.0.0.9:7400 \\\n' +
-        '    --initial-nodes 3 --insecure\n' +
+        '    --initial-nodes 3 --certs /etc/ringkeep\n' +
         '  ringkeep router --id r1 --zone a --listen 10.0.0.9:7400 --insecure \\\n' +
         '    --topology etcd://10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379\n',
     )
@@ -201,6 +205,7 @@ export function addRouterCommand(program: Command, done: SetStatus): void {
         ...given({ dataDirectory: data, ack: ack && ACKS[ack] }),
         etcd,
         peers: peer,
+        security: secured(flags, data),
       };
       const start = async (log: Log) =>
         (await import('../../router/index.ts')).startRouter({ ...options, log });

@@ -26,6 +26,9 @@ interface Service {
 /** The options that concern the process, and not what runs in it. */
 export interface ProcessFlags {
   readonly json: boolean;
+  /** Either says that it speaks TLS. */
+  readonly certs?: string;
+  readonly tlsCert?: string;
   readonly logLevel?: LogLevel;
   /** Process that this one must not outlive. */
   readonly parentPid?: number;
@@ -68,7 +71,7 @@ function endOnBugs(log: Log): void {
 /** Runs a service until it fails, and resolves with the exit status; a stop exits the process itself. Rejects as `start` does. */
 export async function runService(
   kind: 'node' | 'router',
-  { json, logLevel, parentPid }: ProcessFlags,
+  { json, logLevel, parentPid, certs, tlsCert }: ProcessFlags,
   start: (log: Log) => Promise<Service>,
 ): Promise<number> {
   // Standard output carries the ready line alone. Pipes and files are written synchronously here.
@@ -108,7 +111,8 @@ export async function runService(
   if (parentPid !== undefined) followParent(parentPid, log, stop);
   service = await start(log);
   const { id, address, httpAddress: http } = service;
-  const text = `${kind} ${id} listens on ${address}${http === null ? '' : `, metrics on http://${http}`}`;
+  const scheme = (certs ?? tlsCert) === undefined ? 'http' : 'https';
+  const text = `${kind} ${id} listens on ${address}${http === null ? '' : `, metrics on ${scheme}://${http}`}`;
   await printResult({ json }, { event: 'ready', id, address, http, pid: process.pid }, text);
   const failure = await service.failed;
   const status = showError(failure, json);

@@ -11,6 +11,7 @@ import {
   type Outcome,
   RingkeepError,
 } from '../../common/errors.ts';
+import { masked } from '../../common/secrets.ts';
 import { describe } from '../../wire/protocol/index.ts';
 
 /**
@@ -135,7 +136,8 @@ export function showError(error: unknown, json: boolean): number {
     note(json ? JSON.stringify({ error: { code: 'INTERNAL', message: text } }) : `error: INTERNAL ${text}`);
     return EXIT.BUG;
   }
-  note(json ? JSON.stringify({ error: shown }) : `error: ${shown.code} ${shown.message}`);
+  const message = masked(shown.message);
+  note(json ? JSON.stringify({ error: { ...shown, message } }) : `error: ${shown.code} ${message}`);
   return errorStatus;
 }
 

@@ -4,10 +4,10 @@
  */
 import { spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
+import type { RotatingFile } from '../../common/disk/rotating-file.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { isErrorCode } from '../../wire/protocol/index.ts';
 import { parseJson } from '../shared/index.ts';
-import type { RotatingFile } from './rotating-file.ts';
 
 /** The file that starts the command line. */
 export const PROGRAM = fileURLToPath(new URL('../../../bin/ringkeep.js', import.meta.url));

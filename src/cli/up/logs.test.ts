@@ -2,10 +2,10 @@ import { appendFileSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { RotatingFile } from '../../common/disk/rotating-file.ts';
 import { entriesOf, entryJson, entryText } from './log-lines.ts';
 import { LogTail } from './log-tail.ts';
 import { ClusterLogs } from './logs.ts';
-import { RotatingFile } from './rotating-file.ts';
 
 let data: string;
 beforeEach(() => {

@@ -4,6 +4,7 @@
  * INVARIANT: lines of JSON wait for the ready line, which scripts take the first line for.
  */
 import { join } from 'node:path';
+import { RotatingFile } from '../../common/disk/rotating-file.ts';
 import { createLog, type Log, type LogFields } from '../../common/log.ts';
 import { note, plural, print, printJson, URL_DEFAULT } from '../shared/index.ts';
 import { handOver } from './background.ts';
@@ -11,7 +12,6 @@ import type { ReadyLine } from './child.ts';
 import type { ReadyCluster } from './cluster.ts';
 import type { Layout } from './layout.ts';
 import { commandFor, LOGS_NAME, shortPath } from './place.ts';
-import { RotatingFile } from './rotating-file.ts';
 import type { ProcessReporter } from './supervised.ts';
 
 function greeting(layout: Layout, ready: ReadyCluster, background: boolean): string {

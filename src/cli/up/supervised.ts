@@ -3,9 +3,9 @@
  * that grows while it keeps ending soon. The same address is used again as long as it is free.
  */
 import { setTimeout as delay } from 'node:timers/promises';
+import { RotatingFile } from '../../common/disk/rotating-file.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { type Child, type ChildEnd, type ReadyLine, startChild } from './child.ts';
-import { RotatingFile } from './rotating-file.ts';
 
 /** How a process is started. */
 export interface ProcessSpec {

@@ -6,7 +6,7 @@
 import { randomBytes } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
 import { CLIENT_ID_BYTES } from '../../common/limits.ts';
-import { grpcConnector } from '../../wire/dial/index.ts';
+import { connectorWith, grpcConnector } from '../../wire/dial/index.ts';
 import {
   checkAck,
   checkKeyspaceName,
@@ -156,7 +156,7 @@ export class RingkeepClient extends DefaultKeyspace {
 
   /**
    * Resolves once the cluster is connected. Not needed before other calls. Rejects with RingkeepError
-   * UNAVAILABLE, VERSION_MISMATCH or WRONG_CLUSTER, at the latest after `timeoutMs` of its `options`, by default `requestTimeoutMs`
+   * UNAVAILABLE, VERSION_MISMATCH, WRONG_CLUSTER, TLS_FAILED or UNAUTHENTICATED, at the latest after `timeoutMs` of its `options`, by default `requestTimeoutMs`
    * of the client.
    *
    * @example
@@ -204,6 +204,16 @@ export class RingkeepClient extends DefaultKeyspace {
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
+}
+
+/** Creates a client over the network. @throws RingkeepError INVALID_ARGUMENT for bad options */
+export function connectClient(
+  target: string | ConnectOptions,
+  options?: Partial<ConnectOptions>,
+): RingkeepClient {
+  const resolved = resolveOptions(target, options);
+  const connector = resolved.credentials === null ? grpcConnector : connectorWith(resolved.credentials);
+  return new RingkeepClient(resolved, connector, connector);
 }
 
 /**

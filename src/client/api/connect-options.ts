@@ -9,7 +9,7 @@ import {
   REQUEST_TIMEOUT_MS,
   REQUEST_TIMEOUT_MS_MAX,
 } from '../../common/limits.ts';
-import { formatAddress, parseClusterUrl } from '../../wire/dial/index.ts';
+import { type Credentials, formatAddress, parseClusterUrl } from '../../wire/dial/index.ts';
 import {
   type Ack,
   type CodecName,
@@ -20,9 +20,10 @@ import {
   isCodecName,
 } from '../calls/index.ts';
 import { type ClientLogger, RETRY_DEFAULTS, type RetryOptions } from '../engine/index.ts';
+import { type AccessOptions, credentialsOf } from './credentials.ts';
 
 /** Options of `connect`. */
-export interface ConnectOptions {
+export interface ConnectOptions extends AccessOptions {
   /** HOST:PORT of routers, or with mode `direct` of routers or nodes; at least one. */
   readonly endpoints: readonly string[];
   /** `routed` (default): through a router. `direct`: one hop to each partition's leader. */
@@ -57,7 +58,10 @@ export interface ConnectOptions {
 }
 
 /** Connection options with every default filled in. */
-export interface ResolvedOptions extends Required<Omit<ConnectOptions, 'ack' | 'logger' | 'recorder'>> {
+export interface ResolvedOptions
+  extends Required<Omit<ConnectOptions, 'ack' | 'logger' | 'recorder' | keyof AccessOptions>> {
+  /** Null: plain text. */
+  readonly credentials: Credentials | null;
   /** Null: the cluster's default. */
   readonly ack: Ack | null;
   readonly retry: RetryOptions;
@@ -82,6 +86,10 @@ const CONNECT_NAMES: ReadonlySet<string> = new Set([
   'operationBytesMax',
   'logger',
   'recorder',
+  'token',
+  'username',
+  'password',
+  'tls',
 ]);
 
 const RETRY_NAMES: ReadonlySet<string> = new Set(Object.keys(RETRY_DEFAULTS));
@@ -124,6 +132,8 @@ function resolveEndpoints(endpoints: unknown): string[] {
   if (!listed || !endpoints.every((address) => typeof address === 'string')) {
     throw invalid('endpoints must be an array of at least one HOST:PORT');
   }
+  if (endpoints.some((address) => address.startsWith('ringkeeps:')))
+    throw invalid('endpoints are HOST:PORT; for TLS say `tls: true`');
   return parseClusterUrl(endpoints.join(',')).map(formatAddress);
 }
 
@@ -153,6 +163,7 @@ export function resolveOptions(
     checkNumber(name, given[name], fallback, 1, max);
   return {
     endpoints: isUrl ? parseClusterUrl(target).map(formatAddress) : resolveEndpoints(given.endpoints),
+    credentials: credentialsOf(isUrl ? target : undefined, given),
     mode,
     zone,
     discover,

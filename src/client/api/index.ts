@@ -7,6 +7,7 @@ export {
   type SaltOptions,
   type UnsaltOptions,
 } from './admin.ts';
-export { createClient, RingkeepClient } from './client.ts';
+export { connectClient, createClient, RingkeepClient } from './client.ts';
 export type { ConnectOptions } from './connect-options.ts';
+export { type AccessOptions, credentialsOf, type TlsOptions } from './credentials.ts';
 export { Keyspace, type KeyspaceOptions } from './keyspace.ts';

@@ -13,7 +13,7 @@ import type { HotKeys } from './hot-keys.ts';
 import type { Lane } from './lane.ts';
 import type { Operation } from './operation.ts';
 import { Rotation } from './rotation.ts';
-import { isFatal, type Routes, type RoutesHost, type RoutesOptions } from './routes.ts';
+import { isFatal, Refusals, type Routes, type RoutesHost, type RoutesOptions } from './routes.ts';
 
 /** One node's stream, or the pause until the next try. */
 interface NodeLane {
@@ -41,6 +41,7 @@ export class DirectRoutes implements Routes {
   readonly #view = new TopologyView();
   readonly #nodes = new Map<string, NodeLane>();
   readonly #rotation: Rotation;
+  readonly #refusals: Refusals;
   #watch: Subscription | null = null;
   #watchAddress = '';
   #watchedAt = 0;
@@ -59,6 +60,7 @@ export class DirectRoutes implements Routes {
     this.#hotKeys = hotKeys;
     this.#host = host;
     this.#endpoints = endpoints;
+    this.#refusals = new Refusals(endpoints);
     this.#rotation = new Rotation(endpoints, Math.floor(host.random() * endpoints.length));
   }
 
@@ -247,7 +249,7 @@ export class DirectRoutes implements Routes {
     if (this.#isOnlyTold(this.#watchAddress)) return this.#openWatch(this.#host.now());
     this.#trouble = cause;
     this.#host.reporter.trouble(this.#watchAddress, cause);
-    if (isFatal(cause)) this.#host.fatal(cause);
+    if (this.#refusals.areFatal(this.#watchAddress, cause)) this.#host.fatal(cause);
     else this.#openWatch(this.#host.now());
   }
 

@@ -43,6 +43,7 @@ const RETRIED: ReadonlyMap<ErrorCode, RetryClass> = new Map<ErrorCode, RetryClas
   ['UNAVAILABLE', 'backoff'],
   ['NO_QUORUM', 'backoff'],
   ['OVERLOADED', 'backoff'],
+  ['RATE_LIMITED', 'backoff'],
   ['SHUTTING_DOWN', 'backoff'],
   ['NOT_READY', 'backoff'],
   ['DAMAGED', 'backoff'],
@@ -68,7 +69,7 @@ export function isLostForGood({ code, voters, cause }: RingkeepError): boolean {
 
 /** Returns whether a new leader or connection may cure `code`, so that its backoff can end early. */
 export function curedByRouting(code: ErrorCode): boolean {
-  return code !== 'OVERLOADED' && code !== 'DAMAGED';
+  return code !== 'OVERLOADED' && code !== 'RATE_LIMITED' && code !== 'DAMAGED';
 }
 
 /**

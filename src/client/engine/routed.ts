@@ -10,7 +10,7 @@ import type { RouterRecord } from '../../common/topology.ts';
 import type { Welcome } from '../../wire/protocol/index.ts';
 import type { Lane } from './lane.ts';
 import { type Dial, RouterBook, type Stay } from './router-book.ts';
-import { isFatal, type Routes, type RoutesHost, type RoutesOptions } from './routes.ts';
+import { Refusals, type Routes, type RoutesHost, type RoutesOptions } from './routes.ts';
 
 /** A client looks for a better router only so long after its first welcome, ms: a short-lived one opens one stream. */
 export const SETTLE_MS = 1_000;
@@ -31,6 +31,7 @@ export class RoutedRoutes implements Routes {
   defaultLane: Lane | null = null;
   readonly #host: RoutesHost;
   readonly #book: RouterBook;
+  readonly #refusals: Refusals;
   readonly #discovers: boolean;
   /** What new operations use. */
   #current: Link | null = null;
@@ -45,6 +46,7 @@ export class RoutedRoutes implements Routes {
   constructor(host: RoutesHost, { endpoints, clientId, zone = '', discover = true }: RoutesOptions) {
     this.#host = host;
     this.#discovers = discover;
+    this.#refusals = new Refusals(endpoints);
     this.#book = new RouterBook(endpoints, Math.floor(host.random() * endpoints.length), clientId, zone);
   }
 
@@ -186,7 +188,7 @@ export class RoutedRoutes implements Routes {
       if (hasServed) this.#host.reporter.disconnected(address, error);
       else this.#host.reporter.trouble(address, cause);
     }
-    if (isFatal(cause) && this.#book.isGiven(address)) this.#host.fatal(cause);
+    if (this.#refusals.areFatal(address, cause) && this.#book.isGiven(address)) this.#host.fatal(cause);
     else this.#dial(this.#host.now());
   }
 }

@@ -4,6 +4,7 @@
  */
 
 import type { RingkeepError } from '../../common/errors.ts';
+import { isRefusal } from '../../wire/protocol/index.ts';
 import type { ClusterFacts } from './cluster-view.ts';
 import type { Dialer } from './dialer.ts';
 import type { ClientReporter } from './events.ts';
@@ -66,4 +67,24 @@ export interface RoutesHost {
 /** Returns whether a connection's end speaks against the client and not against that one endpoint: no other try makes sense. */
 export function isFatal(error: RingkeepError): boolean {
   return error.code === 'VERSION_MISMATCH' || error.code === 'WRONG_CLUSTER';
+}
+
+/** Tells when refusals end the waiting operations: at once if they are of the client, and if of a certificate once all endpoints have one such. */
+export class Refusals {
+  readonly #endpoints: readonly string[];
+  readonly #untrusted = new Set<string>();
+
+  constructor(endpoints: readonly string[]) {
+    this.#endpoints = endpoints;
+  }
+
+  /** Takes the end of a connection; returns whether no other try makes sense. */
+  areFatal(address: string, error: RingkeepError): boolean {
+    if (error.code !== 'TLS_FAILED') {
+      this.#untrusted.delete(address);
+      return isFatal(error) || isRefusal(error);
+    }
+    this.#untrusted.add(address);
+    return this.#endpoints.includes(address) && this.#endpoints.every((one) => this.#untrusted.has(one));
+  }
 }

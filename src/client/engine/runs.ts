@@ -213,6 +213,7 @@ const OF_ALL: ReadonlySet<ErrorCode> = new Set([
   'NO_QUORUM',
   'SESSION_TIME',
   'SESSION_EXPIRED',
+  'RATE_LIMITED',
 ]);
 
 /** Decides on a run after a failed attempt: it falls `apart`, goes on as an `inquiry`, or is judged `whole` like any operation. */

@@ -203,8 +203,8 @@ export class NodeCore implements Host {
       'the shell refuses the topology of another cluster',
     );
     const news = this.#cache.merge(topology);
-    const { nodes, routers = [], acks, moves } = topology;
-    if (news.length + nodes.length + routers.length > 0 || acks || moves) {
+    const { nodes, routers = [], acks, moves, access } = topology;
+    if (news.length + nodes.length + routers.length > 0 || acks || moves || access) {
       const change = { ...topology, full: false, records: news };
       this.#effects.topologyChanged = joined(this.#effects.topologyChanged, change);
     }

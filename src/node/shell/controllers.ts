@@ -18,6 +18,7 @@ import {
 import type {
   AddressCheck,
   Attachment,
+  Connector,
   ControllerMessage,
   Heartbeat,
   Hello,
@@ -25,6 +26,7 @@ import type {
   Opening,
   Welcome,
 } from '../../wire/protocol/index.ts';
+import { isRefusal } from '../../wire/protocol/index.ts';
 import { FollowedStore, isSuperseded } from './followed-store.ts';
 import type { NodeOptions } from './options.ts';
 
@@ -67,6 +69,7 @@ export class ControllerLinks {
   readonly #links = new Set<Link>();
   readonly #overrides: ReadonlyMap<string, string> | undefined;
   readonly #events: ControllerEvents;
+  readonly #connector: Connector;
   readonly #log: Log;
   readonly #followed = new FollowedStore();
   #told: readonly RouterRecord[] = [];
@@ -78,7 +81,9 @@ export class ControllerLinks {
     { routers, peers }: Pick<NodeOptions, 'routers' | 'peers'>,
     log: Log,
     events: ControllerEvents,
+    connector: Connector = grpcConnector,
   ) {
+    this.#connector = connector;
     this.#overrides = peers;
     this.#events = events;
     this.#log = log;
@@ -127,7 +132,7 @@ export class ControllerLinks {
     const storeId = this.#followed.current(performance.now());
     const hello = { ...this.#events.hello(), expectedNode: link.madeFor ?? '', storeId };
     let follows = false;
-    const attachment = grpcConnector.attachController(address, hello, this.#events.opening(), {
+    const attachment = this.#connector.attachController(address, hello, this.#events.opening(), {
       onWelcome: (welcome) => {
         if (!this.#events.welcomed(welcome)) {
           const text = `the router at ${address} leads ${welcome.clusterId}`;
@@ -155,7 +160,7 @@ export class ControllerLinks {
         link.isUp = false;
         if (follows) this.#followed.left(link.welcome!.storeId, performance.now());
         this.#log.debug('controller_detached', { router: address, code: error.code });
-        if (REFUSALS.has(error.code)) this.#events.refused(error);
+        if (REFUSALS.has(error.code) || isRefusal(error)) this.#events.refused(error);
         signals.down();
         this.learn(this.#told);
       },

@@ -1,4 +1,5 @@
 /** The I/O around the core: its directory, real time, streams, metrics. Nothing here decides about data. */
+export { AccessRelay } from './access-relay.ts';
 export { ControllerLinks } from './controllers.ts';
 export { CoreRunner, type RunnerOutputs } from './core-runner.ts';
 export { DamageService } from './damage-service.ts';

@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto';
 import * as limits from '../../common/limits.ts';
 import type { Log, LogLevel } from '../../common/log.ts';
 import { createRandom } from '../../common/random.ts';
+import type { SecurityOptions } from '../../wire/guard/index.ts';
 import type { NodeCoreOptions } from '../core/index.ts';
 import type { Format } from '../meta/index.ts';
 import type { NodeSurroundings } from './surroundings.ts';
@@ -24,6 +25,8 @@ export interface NodeOptions {
   /** It joins a cluster that exists: no new one is formed of it. */
   readonly joins?: boolean;
   readonly insecure?: boolean;
+  /** Absent: plain text, and everybody is let in. */
+  readonly security?: SecurityOptions | undefined;
   /** Where metrics and health are served; absent: nowhere. */
   readonly httpListen?: string;
   readonly valueBytesMax?: number;

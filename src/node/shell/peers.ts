@@ -7,8 +7,16 @@
 import { RingkeepError } from '../../common/errors.ts';
 import type { Log } from '../../common/log.ts';
 import type { NodeRecord } from '../../common/topology.ts';
-import { grpcConnector, type Reconnecting, reconnecting } from '../../wire/dial/index.ts';
-import type { Hello, Peer, PeerPush, ReplicationHandler, Subscription } from '../../wire/protocol/index.ts';
+import { type Reconnecting, reconnecting } from '../../wire/dial/index.ts';
+import type {
+  Connector,
+  Hello,
+  Peer,
+  PeerPush,
+  ReplicationHandler,
+  Subscription,
+} from '../../wire/protocol/index.ts';
+import { isRefusal } from '../../wire/protocol/index.ts';
 import type { CoreRunner } from './core-runner.ts';
 
 interface Inbound {
@@ -17,6 +25,7 @@ interface Inbound {
 }
 
 interface PeerOptions {
+  readonly connector: Pick<Connector, 'subscribePeer'>;
   readonly nodeId: string;
   readonly overrides: ReadonlyMap<string, string>;
   readonly hello: (expectedNode: string) => Hello;
@@ -51,9 +60,9 @@ export class PeerLinks {
   }
 
   #subscribe(node: string, address: string): Reconnecting<Subscription> {
-    const { hello, runner, log } = this.#options;
+    const { connector, hello, runner, log } = this.#options;
     return reconnecting((signals) =>
-      grpcConnector.subscribePeer(address, hello(node), {
+      connector.subscribePeer(address, hello(node), {
         onWelcome: ({ protocol }) => {
           signals.up();
           log.info('peer_link_up', { peer: node, address, protocol });
@@ -61,7 +70,8 @@ export class PeerLinks {
         },
         onMessages: runner.receiveFrom(node),
         onEnd: (error) => {
-          log.debug('peer_link_down', { peer: node, address, code: error.code });
+          if (isRefusal(error)) log.error('peer_refused', { peer: node, address, error });
+          else log.debug('peer_link_down', { peer: node, address, code: error.code });
           signals.down();
         },
       }),

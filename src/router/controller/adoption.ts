@@ -3,7 +3,7 @@
  * Resets what is remembered about an attempt when its epoch is over.
  * INVARIANT: only what the store has confirmed becomes a partition's record; what it once held is kept as hearsay.
  */
-import type { PartitionRecord } from '../../common/topology.ts';
+import { laterAccess, type PartitionRecord } from '../../common/topology.ts';
 import { contradicts } from './formation/index.ts';
 import { finishChange } from './leaders/index.ts';
 import {
@@ -25,6 +25,8 @@ export function hearNode(context: Context, node: NodeState): void {
     for (const report of reports.values()) hearPromise(state, report.promiseEpoch);
   }
   if (node.knownTopology?.clusterId !== context.store.cluster()!.clusterId) return;
+  // A store that was put back must not bring revoked rights back with it.
+  context.pending.access = laterAccess(context.pending.access, node.knownTopology.access);
   for (const record of node.knownTopology.records) {
     const state = context.partitions.get(record.partition);
     if (state !== undefined) hearRecord(state, record);

@@ -7,14 +7,22 @@
  */
 import { assert } from '../../common/errors.ts';
 import type { Random } from '../../common/random.ts';
-import type { AckDefaults, NodeRecord, PartitionRecord, Topology } from '../../common/topology.ts';
+import {
+  type AckDefaults,
+  type NodeRecord,
+  type PartitionRecord,
+  type StoredAccess,
+  type Topology,
+  withoutAccess,
+} from '../../common/topology.ts';
 import type { AckName, Heartbeat, ReplicaReport, SealReply } from '../../wire/protocol/index.ts';
+import { offerAccess, stepAccess } from './access.ts';
 import { requestAck, stepAcks } from './ack-defaults.ts';
 import { adopt, hearNode } from './adoption.ts';
 import { type Formation, stepFormation } from './formation/index.ts';
 import { balanceLeaders, drainLeaders, takeSealReply } from './leaders/index.ts';
 import { stepPartition } from './partition-steps.ts';
-import { adoptMovePlan, MoveOrders, stepConfiguration, stepMovePlan } from './replicas/index.ts';
+import { adoptMovePlan, MoveOrders, type Order, stepConfiguration, stepMovePlan } from './replicas/index.ts';
 import {
   type BootstrapOptions,
   type CasOutcome,
@@ -188,6 +196,11 @@ export class Controller {
     return this.#context.pending.acks.size > 0 ? null : this.#context.store.acks();
   }
 
+  /** Asks for a policy to be stored, as `offerAccess` of access.ts. Only once the cluster is formed. */
+  storeAccess(access: StoredAccess, basedOn: number): Order<StoredAccess | null> {
+    return offerAccess(this.#context, access, basedOn);
+  }
+
   /** To be called every few tens of ms, unless it is at rest: liveness, deadlines, resends, planned changes. */
   tick(now: number): void {
     if (this.#formation.mode === 'starting') return;
@@ -258,7 +271,7 @@ export class Controller {
     this.#context.dirtyCluster = false;
     const present = <T>(value: T | null): value is T => value !== null;
     const change = this.#topologyOf(false, nodes.filter(present), records.filter(present));
-    return dirtyCluster ? change : { ...change, acks: null, moves: null };
+    return dirtyCluster ? change : { ...withoutAccess(change), acks: null, moves: null };
   }
 
   #topologyOf(full: boolean, nodes: readonly NodeRecord[], records: readonly PartitionRecord[]): Topology {
@@ -273,6 +286,7 @@ export class Controller {
       records: cluster === null ? [] : records,
       acks: this.#context.store.acks(),
       moves: this.#context.store.moveSettings(),
+      ...(cluster?.access && { access: cluster.access }),
     };
   }
 
@@ -316,6 +330,7 @@ export class Controller {
     }
     if (key === 'cluster') {
       this.#context.dirtyCluster = true;
+      stepAccess(this.#context);
       stepAcks(this.#context);
       stepConfiguration(this.#context);
       if (this.formed) adoptMovePlan(this.#context);
@@ -340,6 +355,7 @@ export class Controller {
       return;
     }
     writeNodes(this.#context, now);
+    stepAccess(this.#context);
     stepAcks(this.#context);
     stepConfiguration(this.#context);
     stepMovePlan(this.#context, now);

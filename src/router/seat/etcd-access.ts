@@ -1,8 +1,7 @@
 /** What a router is told about getting into etcd, and the files that it reads for that. */
-import { basename, dirname } from 'node:path';
-import { NodeDisk } from '../../common/disk/node-disk.ts';
+import { type CertificateFiles, readPem } from '../../common/disk/certificate-files.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import type { EtcdAccess } from '../../wire/etcd/index.ts';
+import type { EtcdAccess, EtcdTls } from '../../wire/etcd/index.ts';
 
 /** How etcd lets a router in, and the lease that it takes there. */
 export interface EtcdOptions {
@@ -16,31 +15,33 @@ export interface EtcdOptions {
   readonly leaseSeconds?: number | undefined;
 }
 
-function invalid(text: string, cause?: unknown): RingkeepError {
-  return new RingkeepError('INVALID_ARGUMENT', text, 'not_applied', { cause });
+function invalid(text: string): RingkeepError {
+  return new RingkeepError('INVALID_ARGUMENT', text);
 }
 
-function readPem(option: string, file: string): Buffer {
-  let bytes: Buffer;
-  try {
-    bytes = Buffer.from(new NodeDisk(dirname(file)).readSync(basename(file)));
-  } catch (cause) {
-    throw invalid(`--etcd-${option} ${file} cannot be read: ${(cause as Error).message}`, cause);
-  }
-  if (!bytes.includes('-----BEGIN ')) throw invalid(`--etcd-${option} ${file} is not in PEM`);
-  return bytes;
+function read(files: Partial<Record<keyof CertificateFiles, string | undefined>>): EtcdTls {
+  const given = Object.entries(files).filter(([, file]) => file !== undefined);
+  return Object.fromEntries(
+    given.map(([option, file]) => [option, Buffer.from(readPem(`--etcd-${option}`, file!))]),
+  );
 }
 
-/** Checks the options and their files. @throws RingkeepError INVALID_ARGUMENT */
-export function etcdAccess({ ca, cert, key, user, password }: EtcdOptions): EtcdAccess {
+/** What a secure router has for itself. */
+export interface OwnTls {
+  readonly files: CertificateFiles;
+  /** The store has the hashes of passwords: only while a cluster is switched does `etcd://` mean plain text. */
+  readonly mayBePlain: boolean;
+}
+
+/** Checks the options and their files. `own` counts where they name none. @throws RingkeepError INVALID_ARGUMENT */
+export function etcdAccess({ ca, cert, key, user, password }: EtcdOptions, own?: OwnTls): EtcdAccess {
   if ((cert === undefined) !== (key === undefined)) throw invalid('--etcd-cert and --etcd-key go together');
   if (user !== undefined && !password)
     throw invalid('--etcd-user needs a password in RINGKEEP_ETCD_PASSWORD');
-  const files = Object.entries({ ca, cert, key }).filter(([, file]) => file !== undefined);
-  const tls = () => Object.fromEntries(files.map(([option, file]) => [option, readPem(option, file!)]));
-  tls();
-  return {
-    ...(files.length > 0 && { tls }),
-    ...(user !== undefined && { user: { name: user, password: password! } }),
+  read({ ca, cert, key });
+  const tls = (isSecureUrl: boolean): EtcdTls | null => {
+    if ((ca ?? cert) !== undefined) return read({ ca, cert, key });
+    return own !== undefined && (isSecureUrl || !own.mayBePlain) ? read(own.files) : null;
   };
+  return { tls, ...(user !== undefined && { user: { name: user, password: password! } }) };
 }

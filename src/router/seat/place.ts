@@ -22,7 +22,7 @@ const FILE = 'TOPOLOGY-AT';
 export function parsePlace(text: string): Place {
   if (text.toLowerCase() === 'embedded') return EMBEDDED;
   if (isEtcdUrl(text)) return { kind: 'etcd', url: parseEtcdUrl(text) };
-  if (text.startsWith('ringkeep://'))
+  if (/^ringkeeps?:\/\//.test(text))
     return { kind: 'router', addresses: parseClusterUrl(text).map(formatAddress) };
   const forms = 'embedded, etcd://HOST:PORT[,HOST:PORT...], or ringkeep://HOST:PORT for another router';
   throw new RingkeepError('INVALID_ARGUMENT', `the place of the topology is ${forms}`);

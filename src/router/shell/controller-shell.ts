@@ -10,7 +10,15 @@
 import { RingkeepError } from '../../common/errors.ts';
 import type { Log, LogFields } from '../../common/log.ts';
 import { Ticker } from '../../common/pulse.ts';
-import type { AckDefaults, NodeRecord, Replica, RouterRecord, Topology } from '../../common/topology.ts';
+import {
+  type AckDefaults,
+  changeOf,
+  type NodeRecord,
+  type Replica,
+  type RouterRecord,
+  type StoredAccess,
+  type Topology,
+} from '../../common/topology.ts';
 import type {
   AckChange,
   AttachSink,
@@ -40,7 +48,6 @@ import type {
 } from '../controller/index.ts';
 import type { StoreState, TopologyStore } from '../store/index.ts';
 import type { AddressChecks } from './address-checks.ts';
-import { routersChange } from './known-topology.ts';
 import { NodeStream } from './node-stream.ts';
 
 /** What it is made with. */
@@ -149,7 +156,7 @@ export class ControllerShell implements ControlHandler {
   /** Tells everybody which routers there are now. */
   tellRouters(): void {
     const topology = this.topology();
-    if (topology !== null) this.#broadcast(routersChange(topology, topology.routers ?? []));
+    if (topology !== null) this.#broadcast(changeOf(topology, { routers: topology.routers ?? [] }));
   }
 
   /**
@@ -169,6 +176,12 @@ export class ControllerShell implements ControlHandler {
   async moves(request: MovesRequest): Promise<MovesReply> {
     this.#checkReady();
     return this.#answer(this.#controller.moves.take(performance.now(), request, this.#sizes));
+  }
+
+  /** Stores a policy; resolves with null once it is durable, or with one later than `basedOn`. Rejects as `setAck` does. */
+  async storeAccess(access: StoredAccess, basedOn: number): Promise<StoredAccess | null> {
+    this.#checkReady();
+    return this.#answer(this.#controller.storeAccess(access, basedOn));
   }
 
   #checkReady(): void {
@@ -208,6 +221,7 @@ export class ControllerShell implements ControlHandler {
       diskBytes: heartbeat?.diskBytes ?? 0,
       diskFull: heartbeat?.diskFull ?? false,
       draining: heartbeat?.draining ?? false,
+      ...(heartbeat?.security && { security: heartbeat.security }),
     }));
   }
 

@@ -5,6 +5,6 @@ export { ClusterScrubs } from './cluster-scrubs.ts';
 export { ControlDesk, type Mandate } from './control-desk.ts';
 export { type ControllerCounts, ControllerShell, type NodeProtocol } from './controller-shell.ts';
 export { Knocks } from './knocks.ts';
-export { KnownTopology, routersChange } from './known-topology.ts';
+export { KnownTopology } from './known-topology.ts';
 export { TopologyFeed } from './topology-feed.ts';
 export { TopologyWatchers } from './topology-watchers.ts';

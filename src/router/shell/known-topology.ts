@@ -3,13 +3,8 @@
  * INVARIANT: it outlasts every controller run, and no record in it goes back: the router serves by it while there is no controller.
  */
 
-import { type RouterRecord, type Topology, usesEtcd } from '../../common/topology.ts';
+import { type RouterRecord, type StoredAccess, type Topology, usesEtcd } from '../../common/topology.ts';
 import { TopologyCache } from '../../common/topology-cache.ts';
-
-/** Returns a change that tells nothing but the routers. */
-export function routersChange(topology: Topology, routers: readonly RouterRecord[]): Topology {
-  return { ...topology, full: false, nodes: [], records: [], acks: null, moves: null, routers };
-}
 
 /** See the head of this file. */
 export class KnownTopology {
@@ -24,6 +19,10 @@ export class KnownTopology {
   /** As they were told last; empty: there has never been more than one. */
   get routers(): readonly RouterRecord[] {
     return this.#cache.routers;
+  }
+
+  get access(): StoredAccess | null {
+    return this.#cache.access;
   }
 
   /** Returns all of it; null before anything is known. */

@@ -1,6 +1,6 @@
 /**
  * Shows what goes over the wire: with NODE_DEBUG=ringkeep-wire a process writes a line to stderr for each message that it sends or
- * receives, keys and values included. Fields that are 0, false, empty or absent are left out, and long ones are cut.
+ * receives, keys and values included. Fields that are 0, false, empty or absent are left out, long ones are cut, secrets masked.
  *
  *   NODE_DEBUG=ringkeep-wire ringkeep put greeting hello
  *
@@ -13,12 +13,19 @@ import type { MessageCodec } from './protobuf.ts';
 const debug = debuglog('ringkeep-wire');
 const ONE_LINE = { depth: null, compact: true, breakLength: Number.POSITIVE_INFINITY, maxStringLength: 200 };
 
+/** The order of `Admin.Moves` is a word; that of `Admin.Access` may hold a password, and its answer a token. */
+function isSecret(name: string, field: unknown): boolean {
+  return ['auth', 'policy', 'answer'].includes(name) || (name === 'order' && !/^\w+$/.test(String(field)));
+}
+
 function shown(value: unknown): unknown {
   if (value instanceof Uint8Array) return textOf(value) ?? Buffer.from(value);
   if (Array.isArray(value)) return value.map(shown);
   if (typeof value !== 'object' || value === null) return value;
   const fields = Object.entries(value).filter(([, field]) => field && field.length !== 0);
-  return Object.fromEntries(fields.map(([name, field]) => [name, shown(field)]));
+  return Object.fromEntries(
+    fields.map(([name, field]) => [name, isSecret(name, field) ? '***' : shown(field)]),
+  );
 }
 
 /** Returns a codec that logs its messages under `label`; where that is not asked for, `codec` itself. */

@@ -1,10 +1,11 @@
 /**
  * Addresses as people write them: `HOST:PORT` with host names, IPv4 and bracketed IPv6 literals (`[::1]:7400`), and
- * cluster URLs (`ringkeep://h1:7400,h2:7400`). Pure: it resolves no names.
- * A malformed one is INVALID_ARGUMENT; all errors are not_applied, and repeat what was given.
+ * cluster URLs (`ringkeep://h1:7400,h2:7400`, with TLS `ringkeeps://`). Pure: it resolves no names.
+ * A malformed one is INVALID_ARGUMENT; all errors are not_applied, and repeat what was given, but for credentials.
  */
 import { isIPv4, isIPv6 } from 'node:net';
 import { RingkeepError } from '../../common/errors.ts';
+import { masked } from '../../common/secrets.ts';
 
 /** `host` carries no brackets; `port` is 1 to 65535, or 0 where a free port is asked for. */
 export interface Address {
@@ -12,11 +13,15 @@ export interface Address {
   readonly port: number;
 }
 
-const SCHEME = 'ringkeep://';
+const CLUSTER_URL =
+  /^(?:ringkeep(?<tls>s?):\/\/(?:(?<user>[^?]*)@)?)?(?<list>[^?]*?)\/?(?:\?(?<query>.*))?$/s;
 const HOST_NAME = /^(?=.{1,253}$)[A-Za-z0-9_]([A-Za-z0-9_-]{0,62})(\.[A-Za-z0-9_]([A-Za-z0-9_-]{0,62}))*\.?$/;
 
 function invalid(text: string, why: string): RingkeepError {
-  return new RingkeepError('INVALID_ARGUMENT', `address "${text}": ${why}`);
+  return new RingkeepError(
+    'INVALID_ARGUMENT',
+    `address "${masked(text).replace(/^[^/]*@/, '***@')}": ${why}`,
+  );
 }
 
 function parsePort(text: string, port: string, lowest: 0 | 1): number {
@@ -56,13 +61,58 @@ export function formatAddress(address: Address): string {
   return `${host}:${address.port}`;
 }
 
+/** What a cluster URL says beside its addresses. */
+export interface UrlAccess {
+  readonly isSecure: boolean;
+  readonly token?: string;
+  readonly username?: string;
+  readonly password?: string;
+}
+
+function partsOf(text: string): { tls?: string; user?: string; list: string; query?: string } {
+  const parts = CLUSTER_URL.exec(text)!.groups as ReturnType<typeof partsOf>;
+  const { tls, user, list, query } = parts;
+  if (list.includes('://')) throw invalid(text, 'the scheme must be ringkeep:// or, with TLS, ringkeeps://');
+  // What stands before it may be part of a password, and must not be repeated as an address.
+  if (`${list}${query}`.includes('@'))
+    throw invalid(text, 'write ringkeeps://USER:PASSWORD@HOST:PORT, with ? as %3F');
+  if (query !== undefined && !/^token=[^&]+$/.test(query)) throw invalid(text, 'the only parameter is token');
+  if (!tls && (user ?? query) !== undefined)
+    throw invalid(text, 'credentials are sent only by TLS: write ringkeeps://');
+  return parts;
+}
+
+/**
+ * Reads the scheme of a cluster URL, and `USER:PASSWORD@`, `TOKEN@` or `?token=TOKEN`.
+ * @throws RingkeepError INVALID_ARGUMENT
+ */
+export function parseUrlAccess(text: string): UrlAccess {
+  const { tls, user, query } = partsOf(text);
+  const decoded = (part: string): string => {
+    try {
+      return decodeURIComponent(part);
+    } catch {
+      throw invalid(text, 'write % in credentials as %25');
+    }
+  };
+  const colon = user?.indexOf(':') ?? -1;
+  const token = query?.slice('token='.length) ?? (colon < 0 ? user : undefined);
+  return {
+    isSecure: tls === 's',
+    ...(token !== undefined && { token: decoded(token) }),
+    ...(colon >= 0 && {
+      username: decoded(user!.slice(0, colon)),
+      password: decoded(user!.slice(colon + 1)),
+    }),
+  };
+}
+
 /**
  * Parses a cluster URL, or a bare comma-separated list of addresses, into at least one address, duplicates removed.
  * @throws RingkeepError INVALID_ARGUMENT
  */
 export function parseClusterUrl(text: string): Address[] {
-  if (text.includes('://') && !text.startsWith(SCHEME)) throw invalid(text, `the scheme must be ${SCHEME}`);
-  const list = (text.startsWith(SCHEME) ? text.slice(SCHEME.length) : text).replace(/\/$/, '');
+  const { list } = partsOf(text);
   if (list === '') throw invalid(text, 'write ringkeep://HOST:PORT[,HOST:PORT...]');
   const seen = new Map<string, Address>();
   for (const part of list.split(',')) {

@@ -14,6 +14,7 @@ export interface OwnAddresses {
   readonly listen: string;
   readonly httpListen?: string;
   readonly insecure?: boolean;
+  readonly security?: { readonly allowPlain?: boolean | undefined } | undefined;
   /** What nodes and routers are told, and clients; absent: where it listens. */
   readonly advertise?: string;
   readonly advertiseClient?: string;
@@ -23,6 +24,22 @@ export interface OwnAddresses {
 export function isWildcard(host: string): boolean {
   if (isIPv4(host)) return host === '0.0.0.0';
   return isIPv6(host) && /^\[::(ffff:0:0)?\]$/.test(new URL(`http://[${host}]`).hostname);
+}
+
+function takesPlain({ security }: OwnAddresses): boolean {
+  return security === undefined || security.allowPlain === true;
+}
+
+/** Whether a process may listen beyond loopback. */
+export function mayListenAnywhere(own: OwnAddresses): boolean {
+  return own.insecure === true || !takesPlain(own);
+}
+
+/** Whether other machines can speak to a process in plain text. */
+export function isExposed(own: OwnAddresses): boolean {
+  const isOutside = (listen?: string) =>
+    listen !== undefined && !isLoopback(parseAddress(listen, { listen: true }).host);
+  return takesPlain(own) && (isOutside(own.listen) || isOutside(own.httpListen));
 }
 
 function checkTold(option: string, address: string): void {
@@ -37,7 +54,7 @@ function checkTold(option: string, address: string): void {
  */
 export function checkOwnAddresses(own: OwnAddresses, told: boolean): void {
   for (const listen of [own.listen, own.httpListen])
-    if (listen !== undefined) checkListen(listen, own.insecure ?? false);
+    if (listen !== undefined) checkListen(listen, mayListenAnywhere(own));
   if (own.advertise !== undefined) checkTold('--advertise', own.advertise);
   if (own.advertiseClient !== undefined) checkTold('--advertise-client', own.advertiseClient);
   if (told && own.advertise === undefined && isWildcard(parseAddress(own.listen, { listen: true }).host)) {

@@ -4,22 +4,24 @@
  * INVARIANT: only the first message is sent before the preface is answered, so nothing else can arrive twice.
  */
 import { connect, type Socket } from 'node:net';
+import { connect as connectSecurely } from 'node:tls';
 import { status as Status, type StatusObject } from '@grpc/grpc-js';
 import { RingkeepError } from '../../common/errors.ts';
 import { KEEPALIVE_MS, KEEPALIVE_TIMEOUT_MS, SERVER_KEEPALIVE_MS } from '../../common/limits.ts';
 import { type Method, methods } from '../codecs/index.ts';
 import type { Rpcs } from '../protocol/index.ts';
 import { parseAddress } from './address.ts';
-import { fromStatus, openChannel } from './channel.ts';
+import { Channel } from './channel.ts';
 import { FrameReader, frameOf, Liveness, PREFACE_BYTES, PREFACES, type StreamName } from './frames.ts';
+import type { Route } from './route.ts';
+import { handshakeFailure, secureOptions } from './tls.ts';
 
 export type Sent<Name extends StreamName> = Rpcs[Name]['request'];
 export type Received<Name extends StreamName> = Rpcs[Name]['response'];
 
 /** What a stream is opened with. The handlers may still be called after `cancel`, and `onEnd` more than once. */
-export interface Opened<Name extends StreamName> {
+export interface Opened<Name extends StreamName> extends Route {
   readonly name: Name;
-  readonly address: string;
   readonly first: Sent<Name>;
   onMessage(message: Received<Name>): void;
   onEnd(error: RingkeepError): void;
@@ -44,7 +46,7 @@ function lost(text: string, cause?: unknown): RingkeepError {
 /** Opens a stream on a gRPC channel of its own. @throws RingkeepError INVALID_ARGUMENT for a malformed address */
 export function grpcCall<Name extends StreamName>(opened: Opened<Name>): Call<Name> {
   const { path, requestStream, requestSerialize, responseDeserialize } = methodOf(opened.name);
-  const channel = openChannel(opened.address);
+  const channel = new Channel(opened);
   const both = requestStream
     ? channel.makeBidiStreamRequest(path, requestSerialize, responseDeserialize)
     : null;
@@ -54,7 +56,9 @@ export function grpcCall<Name extends StreamName>(opened: Opened<Name>): Call<Na
   // Told again as 'status'; without a listener it would be thrown.
   call.on('error', () => {});
   call.on('status', (status: StatusObject) =>
-    opened.onEnd(status.code === Status.OK ? lost('the other side ended the stream') : fromStatus(status)),
+    opened.onEnd(
+      status.code === Status.OK ? lost('the other side ended the stream') : channel.errorOf(status),
+    ),
   );
   both?.write(opened.first, () => {});
   return {
@@ -93,11 +97,24 @@ export class FramedCall<Name extends StreamName> implements Call<Name> {
       this.#take(buffer, count);
       return true;
     };
-    this.#socket = connect({ ...parseAddress(opened.address), noDelay: true, onread: { buffer, callback } });
-    this.#socket.on('error', (error) => this.#broken(lost(`the connection broke: ${error.message}`, error)));
-    this.#socket.on('end', () => this.#broken(lost('the other side ended the stream')));
+    const { address, credentials, expected } = opened;
+    const way = { ...parseAddress(address), noDelay: true, onread: { buffer, callback } };
     const first = frameOf(this.#method.requestSerialize(opened.first));
-    this.#socket.write(Buffer.concat([Buffer.from(PREFACES[opened.name]), first]));
+    let hasBegun = false;
+    const begin = (): void => {
+      hasBegun = true;
+      this.#socket.setNoDelay().write(Buffer.concat([Buffer.from(PREFACES[opened.name]), first]));
+    };
+    this.#socket = credentials
+      ? connectSecurely({ ...way, ...secureOptions(address, credentials, expected) }, begin)
+      : connect(way);
+    this.#socket.on('error', (error) => {
+      const refusal = hasBegun ? null : handshakeFailure(address, error);
+      if (refusal !== null) opened.onEnd(refusal);
+      else this.#broken(lost(`the connection broke: ${error.message}`, error));
+    });
+    this.#socket.on('end', () => this.#broken(lost('the other side ended the stream')));
+    if (credentials === null) begin();
   }
 
   write(message: Sent<Name>, taken: () => void): void {

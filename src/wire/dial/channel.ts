@@ -3,10 +3,20 @@
  * It knows nothing of streams and handshakes; connections.ts does.
  * INVARIANT: whoever gets a channel closes it; a client that is dropped without `close()` leaks its connection.
  */
-import { type ChannelOptions, Client, status as Status, type StatusObject } from '@grpc/grpc-js';
+import type { Socket } from 'node:net';
+import { connect } from 'node:tls';
+import {
+  CallCredentials,
+  ChannelCredentials,
+  type ChannelOptions,
+  Client,
+  status as Status,
+  type StatusObject,
+} from '@grpc/grpc-js';
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import {
   CLIENT_WINDOW_BYTES,
+  HELLO_TIMEOUT_MS,
   KEEPALIVE_MS,
   KEEPALIVE_TIMEOUT_MS,
   MESSAGE_BYTES_MAX,
@@ -16,7 +26,8 @@ import {
 import { failureCodec, type Method } from '../codecs/index.ts';
 import { fromFailure } from '../protocol/index.ts';
 import { formatAddress, parseAddress } from './address.ts';
-import { channelCredentials } from './credentials.ts';
+import type { Route } from './route.ts';
+import { handshakeFailure, secureOptions } from './tls.ts';
 
 /** Name of the trailer that carries an encoded Failure. */
 export const FAILURE_TRAILER = 'ringkeep-failure-bin';
@@ -69,22 +80,72 @@ export function fromStatus(status: StatusObject): RingkeepError {
   return new RingkeepError(code, `${Status[status.code]}: ${status.details}`, 'unknown');
 }
 
-/**
- * Returns a channel: one connection to one address, which opens with the first call. Cancel its calls before closing it.
- * @throws RingkeepError INVALID_ARGUMENT for a malformed address
- */
-export function openChannel(address: string): Client {
-  return new Client(`dns:${formatAddress(parseAddress(address))}`, channelCredentials(), CHANNEL_OPTIONS);
+/** TLS as frames have it. grpc-js would make its own, and tell of a failed handshake only in words. */
+class Secured extends ChannelCredentials {
+  /** What has ended the last handshake, unless that was the network. */
+  failure: RingkeepError | null = null;
+  readonly #route: Route;
+
+  constructor(route: Route) {
+    super();
+    this.#route = route;
+  }
+
+  _isSecure(): boolean {
+    return true;
+  }
+
+  _equals(other: ChannelCredentials): boolean {
+    return other === this;
+  }
+
+  _createSecureConnector(): ReturnType<ChannelCredentials['_createSecureConnector']> {
+    const { address, credentials, expected } = this.#route;
+    return {
+      connect: (plain: Socket) =>
+        new Promise((resolve, reject) => {
+          const options = { ...secureOptions(address, credentials!, expected), ALPNProtocols: ['h2'] };
+          const socket = connect({ ...options, socket: plain }, () => resolve({ socket, secure: true }));
+          socket.setTimeout(HELLO_TIMEOUT_MS, () => socket.destroy(new Error('no answer to the handshake')));
+          socket.once('secureConnect', () => socket.setTimeout(0));
+          socket.on('error', (error) => {
+            if (!socket.authorized) this.failure = handshakeFailure(address, error);
+            reject(error);
+          });
+        }),
+      waitForReady: async () => {},
+      getCallCredentials: () => CallCredentials.createEmpty(),
+      destroy: () => {},
+    };
+  }
+}
+
+/** One connection to one address, which opens with the first call. Cancel its calls before closing it. */
+export class Channel extends Client {
+  readonly #secured: Secured | null;
+
+  /** @throws RingkeepError INVALID_ARGUMENT for a malformed address */
+  constructor(route: Route) {
+    const secured = route.credentials && new Secured(route);
+    const target = `dns:${formatAddress(parseAddress(route.address))}`;
+    super(target, secured ?? ChannelCredentials.createInsecure(), CHANNEL_OPTIONS);
+    this.#secured = secured;
+  }
+
+  /** Converts the status of one of its calls. */
+  errorOf(status: StatusObject): RingkeepError {
+    return this.#secured?.failure ?? fromStatus(status);
+  }
 }
 
 /** Makes one call on a channel of its own. Rejects with RingkeepError; without a reply the outcome is `unknown`. */
 export async function callOnce<Request, Response>(
-  address: string,
+  route: Route,
   { path, requestSerialize, responseDeserialize }: Method<Request, Response>,
   request: Request,
   timeoutMs: number,
 ): Promise<Response> {
-  const channel = openChannel(address);
+  const channel = new Channel(route);
   const options = { deadline: Date.now() + timeoutMs };
   return new Promise<Response>((resolve, reject) => {
     channel.makeUnaryRequest(
@@ -94,7 +155,7 @@ export async function callOnce<Request, Response>(
       request,
       options,
       (error, reply) => {
-        if (error !== null) reject(fromStatus(error));
+        if (error !== null) reject(channel.errorOf(error));
         else if (reply === undefined) reject(new RingkeepError('UNAVAILABLE', 'no reply', 'unknown'));
         else resolve(reply);
       },

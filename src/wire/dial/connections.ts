@@ -4,6 +4,7 @@
  * INVARIANT: nothing but hello (and a node's opening) leaves before the welcome, so an end before it means that no
  * request was sent.
  * INVARIANT: every way to end cancels the call.
+ * INVARIANT: the policy is neither sent nor believed in plain text.
  */
 import { assert, RingkeepError } from '../../common/errors.ts';
 import {
@@ -12,6 +13,7 @@ import {
   PUSH_SEND_BYTES_MAX,
   STREAM_SEND_BYTES_MAX,
 } from '../../common/limits.ts';
+import { withoutAccess } from '../../common/topology.ts';
 import { type Method, methods } from '../codecs/index.ts';
 import {
   ADMIN_CALLS,
@@ -39,8 +41,11 @@ import {
 } from '../protocol/index.ts';
 import { type Call, FramedCall, grpcCall, type Received, type Sent } from './calls.ts';
 import { callOnce } from './channel.ts';
+import type { Credentials } from './credentials.ts';
 import type { StreamName } from './frames.ts';
 import { Outbox, type OutboxOptions } from './outbox.ts';
+import { type Route, routeOf, signed } from './route.ts';
+import { metPlainText } from './tls.ts';
 
 type Handlers = EndHandler & { onWelcome?(welcome: Welcome): void };
 /** What any message of a server may have. */
@@ -48,7 +53,7 @@ type Said = { readonly failure: Failure | null; readonly welcome?: Welcome | nul
 
 /** What a connection sends, if it does: the message with the hello, and after the welcome its items. */
 interface Upload<Item, Message> extends Pick<OutboxOptions<Item>, 'sizeOf' | 'bytesMax' | 'messageItems'> {
-  readonly first: Message;
+  first(hello: Hello): Message;
   compose(items: Item[]): Message;
 }
 
@@ -56,14 +61,23 @@ interface Upload<Item, Message> extends Pick<OutboxOptions<Item>, 'sizeOf' | 'by
 class Connection<Item = never> {
   readonly #address: string;
   readonly #hello: Hello;
+  /** Null from when plain text is spoken. */
+  #credentials: Credentials | null;
   readonly #handlers: Handlers;
   readonly #timer: NodeJS.Timeout;
-  #call: { cancel(): void } | undefined;
+  #call: Call<StreamName> | undefined;
   #outbox: Outbox<Item> | undefined;
   #welcomed = false;
   #ended = false;
 
-  constructor(address: string, hello: Hello, handlers: Handlers, options: OpenOptions | undefined) {
+  constructor(
+    credentials: Credentials | null,
+    address: string,
+    hello: Hello,
+    handlers: Handlers,
+    options?: OpenOptions,
+  ) {
+    this.#credentials = credentials;
     this.#address = address;
     this.#hello = hello;
     this.#handlers = handlers;
@@ -90,7 +104,7 @@ class Connection<Item = never> {
     name: Name,
     onMessage: (message: Received<Name>) => void,
   ): this {
-    this.#dial(name, this.#hello, onMessage);
+    this.#open(name, (hello) => hello, onMessage);
     return this;
   }
 
@@ -100,11 +114,15 @@ class Connection<Item = never> {
     { first, compose, ...bounds }: Upload<Item, Sent<Name>>,
     onMessage: (message: Received<Name>) => void,
   ): this {
-    const call = this.#dial(name, first, onMessage);
-    if (call === null) return this;
-    const write = (items: Item[], taken: () => void) => call.write(compose(items), taken);
+    const write = (items: Item[], taken: () => void) => this.#call!.write(compose(items), taken);
     this.#outbox = new Outbox({ ...bounds, held: true, write });
+    this.#open(name, first, onMessage);
     return this;
+  }
+
+  /** Returns a message as it may cross this connection. */
+  fit<Message extends Pick<NodeMessage, 'topology'>>(message: Message): Message {
+    return this.#credentials === null ? { ...message, topology: withoutAccess(message.topology) } : message;
   }
 
   send(item: Item): boolean {
@@ -127,31 +145,36 @@ class Connection<Item = never> {
     this.#end(new RingkeepError('CLOSED', 'closed by the caller', 'unknown'));
   }
 
-  /** Returns the call; null where it has ended already, for a malformed address. */
-  #dial<Name extends StreamName>(
+  #open<Name extends StreamName>(
     name: Name,
-    first: Sent<Name>,
+    first: (hello: Hello) => Sent<Name>,
     onMessage: (message: Received<Name>) => void,
-  ): Call<Name> | null {
-    const opened = {
-      name,
-      address: this.#address,
-      first,
-      onMessage: (message: Received<Name>) => {
-        this.#hear(message);
-        if (!this.#ended) onMessage(message);
-      },
-      onEnd: (error: RingkeepError) => this.#end(error),
+  ): void {
+    const route = routeOf(name, this.#address, this.#hello, this.#credentials);
+    const onEnd = (error: RingkeepError): void => {
+      // The attempt that was given up for plain text may tell of its end again.
+      if (route.credentials !== this.#credentials || this.#ended) return;
+      if (!fallsBack(route, error)) return this.#end(error);
+      this.#credentials = null;
+      this.#call?.cancel();
+      this.#open(name, first, onMessage);
     };
-    try {
-      const call = this.#hello.protocolMax >= FRAMES_PROTOCOL ? new FramedCall(opened) : grpcCall(opened);
-      this.#call = call;
-      return call;
-    } catch (error) {
-      assert(error instanceof RingkeepError, `opening a connection threw ${String(error)}`);
-      this.#end(error);
-      return null;
-    }
+    const hear = (message: Received<Name>): void => {
+      this.#hear(message);
+      if (!this.#ended) onMessage(message);
+    };
+    const dial = (hello: Hello): void => {
+      if (this.#ended) return;
+      const opened = { ...route, name, first: first(hello), onMessage: hear, onEnd };
+      try {
+        this.#call = hello.protocolMax >= FRAMES_PROTOCOL ? new FramedCall(opened) : grpcCall(opened);
+      } catch (error) {
+        assert(error instanceof RingkeepError, `opening a connection threw ${String(error)}`);
+        this.#end(error);
+      }
+    };
+    if (route.credentials?.authorization === undefined) dial(this.#hello);
+    else signed(this.#hello, route).then(dial, onEnd);
   }
 
   #hear({ failure, welcome }: Said): void {
@@ -217,71 +240,104 @@ function composeNode([part]: NodePart[]): NodeMessage {
   };
 }
 
-function adminCaller(): AdminCaller {
-  const calls = Object.entries<AdminCall>(ADMIN_CALLS).map(([name, { calledAs = name, field, defaults }]) => {
+function fallsBack({ credentials }: Route, error: RingkeepError): boolean {
+  return credentials?.mayBePlain === true && metPlainText(error);
+}
+
+function adminCaller(credentials: Credentials | null): AdminCaller {
+  const calls = Object.entries<AdminCall>(ADMIN_CALLS).map(([name, row]) => {
+    const { calledAs = name, field, defaults, isSecret } = row;
     const method = methods[name as AdminName] as Method<object, unknown>;
-    const call = (address: string, hello: Hello, ...rest: unknown[]) => {
+    const call = async (address: string, hello: Hello, ...rest: unknown[]) => {
       const timeoutMs = rest.pop() as number;
       const fields = field === undefined ? (rest[0] as object | undefined) : { [field]: rest[0] };
-      return callOnce(address, method, { ...defaults, ...fields, hello }, timeoutMs);
+      const route = routeOf(name, address, hello, credentials);
+      if (isSecret && credentials === null)
+        throw new RingkeepError(
+          'TLS_FAILED',
+          'only a secure cluster has users; its URL begins with ringkeeps://',
+        );
+      const request = { ...defaults, ...fields, hello: await within(timeoutMs, signed(hello, route)) };
+      return callOnce(route, method, request, timeoutMs).catch((error: RingkeepError) => {
+        if (isSecret || !fallsBack(route, error)) throw error;
+        return callOnce({ ...route, credentials: null }, method, request, timeoutMs);
+      });
     };
     return [calledAs, call];
   });
   return Object.fromEntries(calls);
 }
 
-/** The connections of contract.ts over the network. */
-export const grpcConnector: Connector = {
-  ...adminCaller(),
+/** A function that brings tokens may never answer. */
+function within(timeoutMs: number, signing: Promise<Hello>): Promise<Hello> {
+  return new Promise((resolve, reject) => {
+    const late = () => reject(new RingkeepError('UNAVAILABLE', `no token came within ${timeoutMs} ms`));
+    const timer = setTimeout(late, timeoutMs);
+    signing.then(resolve, reject).finally(() => clearTimeout(timer));
+  });
+}
 
-  openStream(address, hello, handlers, options) {
-    const connection = new Connection<RequestItem>(address, hello, handlers, options);
-    const upload = {
-      first: { ...composeRequests([]), hello },
-      compose: composeRequests,
-      sizeOf: sizeOfRequestItem,
-      bytesMax: options?.sendBytesMax ?? STREAM_SEND_BYTES_MAX,
-    };
-    connection.exchange('session', upload, ({ replies, goaway, routers }) => {
-      if (replies.length > 0) handlers.onReplies(replies);
-      if (routers?.length && connection.ready) handlers.onRouters?.(routers);
-      if (goaway && !connection.ended) handlers.onGoaway();
-    });
-    return Object.assign(connection, {
-      cancel: (id: number) => connection.sendUnbounded({ cancel: id }),
-      credit: (id: number, replies: number) => connection.sendUnbounded({ credit: { id, replies } }),
-    });
-  },
+/** Returns the connections of contract.ts over the network; with credentials they speak TLS. */
+export function connectorWith(credentials: Credentials | null): Connector {
+  return {
+    ...adminCaller(credentials),
 
-  attachController(address, hello, opening, handlers, options) {
-    const connection = new Connection<NodePart>(address, hello, handlers, options);
-    const upload = {
-      first: { ...composeNode([]), hello, ...opening },
-      compose: composeNode,
-      sizeOf: sizeOfNodePart,
-      bytesMax: options?.sendBytesMax ?? PUSH_SEND_BYTES_MAX,
-      messageItems: 1,
-    };
-    return connection.exchange('attach', upload, (message) => {
-      const { topology, seals, prepares, addressCheck, routers = [] } = message;
-      if (topology || addressCheck || seals.length + prepares.length + routers.length > 0)
-        handlers.onMessage(message);
-    });
-  },
+    openStream(address, hello, handlers, options) {
+      const connection = new Connection<RequestItem>(credentials, address, hello, handlers, options);
+      const upload = {
+        first: (sent: Hello) => ({ ...composeRequests([]), hello: sent }),
+        compose: composeRequests,
+        sizeOf: sizeOfRequestItem,
+        bytesMax: options?.sendBytesMax ?? STREAM_SEND_BYTES_MAX,
+      };
+      connection.exchange('session', upload, ({ replies, goaway, routers }) => {
+        if (replies.length > 0) handlers.onReplies(replies);
+        if (routers?.length && connection.ready) handlers.onRouters?.(routers);
+        if (goaway && !connection.ended) handlers.onGoaway();
+      });
+      return Object.assign(connection, {
+        cancel: (id: number) => connection.sendUnbounded({ cancel: id }),
+        credit: (id: number, replies: number) => connection.sendUnbounded({ credit: { id, replies } }),
+      });
+    },
 
-  watchTopology(address, hello, handlers, options) {
-    const connection = new Connection(address, hello, handlers, options);
-    return connection.download('watch', ({ topology }) => {
-      if (topology === null) return;
-      // The server has checked the hello; the first topology is the welcome.
-      connection.markWelcomed();
-      handlers.onTopology(topology);
-    });
-  },
+    attachController(address, hello, opening, handlers, options) {
+      const connection = new Connection<NodePart>(credentials, address, hello, handlers, options);
+      const upload = {
+        first: (sent: Hello) => connection.fit({ ...composeNode([]), hello: sent, ...opening }),
+        compose: composeNode,
+        sizeOf: sizeOfNodePart,
+        bytesMax: options?.sendBytesMax ?? PUSH_SEND_BYTES_MAX,
+        messageItems: 1,
+      };
+      return connection.exchange('attach', upload, (message) => {
+        const { topology, seals, prepares, addressCheck, routers = [] } = message;
+        if (topology || addressCheck || seals.length + prepares.length + routers.length > 0)
+          handlers.onMessage(connection.fit(message));
+      });
+    },
 
-  subscribePeer(address, hello, handlers, options) {
-    return new Connection(address, hello, handlers, options).download('subscribe', ({ messages }) => {
-      if (messages.length > 0) handlers.onMessages(messages);
-    });
-  },
-};
+    watchTopology(address, hello, handlers, options) {
+      const connection = new Connection(credentials, address, hello, handlers, options);
+      return connection.download('watch', (message) => {
+        const { topology } = connection.fit(message);
+        if (topology === null) return;
+        // The server has checked the hello; the first topology is the welcome.
+        connection.markWelcomed();
+        handlers.onTopology(topology);
+      });
+    },
+
+    subscribePeer(address, hello, handlers, options) {
+      return new Connection(credentials, address, hello, handlers, options).download(
+        'subscribe',
+        ({ messages }) => {
+          if (messages.length > 0) handlers.onMessages(messages);
+        },
+      );
+    },
+  };
+}
+
+/** Those in plain text. */
+export const grpcConnector = connectorWith(null);

@@ -1,24 +1,26 @@
 /**
- * Credentials, built in one place. Ringkeep speaks plain text for now, so a server that others could reach must be
- * asked for in so many words; TLS goes in here and nowhere else.
- * INVARIANT: no server listens beyond loopback without `insecure`.
+ * What a process shows and trusts when it dials, and where it may listen without TLS.
+ * INVARIANT: no server takes plain text beyond loopback without `insecure`.
  */
-import { ChannelCredentials, ServerCredentials } from '@grpc/grpc-js';
+import type { SecureContext } from 'node:tls';
 import { RingkeepError } from '../../common/errors.ts';
 import { type Address, formatAddress, isLoopback, parseAddress } from './address.ts';
 
-/** Returns the credentials of a connection that this process opens. */
-export function channelCredentials(): ChannelCredentials {
-  return ChannelCredentials.createInsecure();
-}
-
-/** Returns the credentials of a listening port. Call `assertListenAllowed` first. */
-export function serverCredentials(): ServerCredentials {
-  return ServerCredentials.createInsecure();
+/** Connections that have them speak TLS. The functions are asked anew for each. */
+export interface Credentials {
+  context(): SecureContext;
+  /** `Bearer …` or `Basic …`, as in HTTP. Rejects with RingkeepError. */
+  readonly authorization?: (() => Promise<string>) | undefined;
+  /** The host that certificates must name; default: the one that is dialed. */
+  readonly servername?: string | undefined;
+  /** Of a node or a router. */
+  readonly isMember?: boolean;
+  /** While a cluster is switched: who speaks no TLS is spoken to in plain text. Never with an `authorization`. */
+  readonly mayBePlain?: boolean;
 }
 
 /**
- * Refuses an address that other machines can reach, unless the operator said `--insecure`.
+ * Refuses plain text at an address that other machines can reach, unless the operator said `--insecure`.
  * @throws RingkeepError INSECURE_LISTEN
  */
 export function assertListenAllowed(address: Address, insecure: boolean): void {
@@ -26,7 +28,7 @@ export function assertListenAllowed(address: Address, insecure: boolean): void {
   throw new RingkeepError(
     'INSECURE_LISTEN',
     `${formatAddress(address)} can be reached from other machines and the connection is not encrypted; ` +
-      'listen on 127.0.0.1, or say --insecure if the network is trusted',
+      'name certificates with --certs, listen on 127.0.0.1, or say --insecure if the network is trusted',
   );
 }
 

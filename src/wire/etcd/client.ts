@@ -13,7 +13,7 @@ import type { EtcdUrl } from './url.ts';
 /** How etcd lets this process in. */
 export interface EtcdAccess {
   /** Asked for every new connection, so that renewed files are taken up. With it, TLS is spoken whatever the URL says. */
-  readonly tls?: () => EtcdTls;
+  readonly tls?: (isSecureUrl: boolean) => EtcdTls | null;
   readonly user?: { readonly name: string; readonly password: string };
 }
 
@@ -138,7 +138,7 @@ export class EtcdClient {
 
   /** A refusal is an answer too: the call itself will tell of it. */
   async #race(timeoutMs: number): Promise<Member> {
-    const tls = this.#access.tls?.() ?? (this.url.isSecure ? {} : null);
+    const tls = this.#access.tls?.(this.url.isSecure) ?? (this.url.isSecure ? {} : null);
     const members = this.url.members.map((address) => new Member(address, tls));
     const probe = { success: [range(`${this.url.prefix}/`)] };
     const deadline = Date.now() + Math.max(CONNECT_MS, timeoutMs);

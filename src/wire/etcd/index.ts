@@ -1,5 +1,6 @@
 /** A client of etcd, as much of one as the topology store and the controller's lease need. */
 export { type EtcdAccess, EtcdClient } from './client.ts';
+export type { EtcdTls } from './member.ts';
 export {
   type Condition,
   createdAt,

@@ -18,6 +18,8 @@ export interface AdminCall {
   readonly since?: number;
   /** It only reads, and its reply may be long: that counts against the server's unsent bytes. */
   readonly isLongRead?: boolean;
+  /** It carries passwords, or their hashes: it is never made in plain text. */
+  readonly isSecret?: boolean;
   /** A server need not have a handler, and then refuses with these words. */
   readonly ifUnhandled?: string;
 }
@@ -42,6 +44,16 @@ export const ADMIN_CALLS = {
   scrub: { since: SCRUB_PROTOCOL },
   /** Has the controller move the topology to another store; resolves once it is there. */
   moveTopology: { ifUnhandled: 'a node keeps no topology store: ask a router' },
+  /** Gives an order about users and rights, as JSON; resolves with its answer. */
+  access: { field: 'order', isSecret: true, ifUnhandled: 'only the routers of a secure cluster know users' },
+  /** Has the controller store a policy; resolves once that is durable, or with the later one that is there. */
+  storeAccess: { isSecret: true, ifUnhandled: 'only the routers of a secure cluster store users' },
+  /** Tells a process of the policy that has been stored; resolves once it goes by it. */
+  tellAccess: {
+    field: 'access',
+    isSecret: true,
+    ifUnhandled: 'this process has no certificate, and knows no users',
+  },
 } as const satisfies { [Name in keyof Rpcs]?: AdminCall };
 
 type Calls = typeof ADMIN_CALLS;

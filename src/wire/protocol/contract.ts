@@ -164,6 +164,13 @@ export interface ServerIdentity {
   readonly protocolMax?: number;
 }
 
+/** Who a caller has proven to be. */
+export interface Caller {
+  /** `anybody`: nobody was asked, as in an open cluster. */
+  readonly kind: 'anybody' | 'user' | 'node' | 'router';
+  readonly name: string;
+}
+
 /** The caller of a stream or call, its hello already checked. */
 export interface Peer {
   readonly hello: Hello;
@@ -171,6 +178,8 @@ export interface Peer {
   readonly protocol: number;
   /** Network address, for logs. */
   readonly remote: string;
+  /** Absent: the server has no guard. */
+  readonly caller?: Caller;
 }
 
 /** The server's end of any stream. */

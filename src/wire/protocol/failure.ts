@@ -77,3 +77,8 @@ export function fromFailure(failure: Failure): RingkeepError {
   };
   return new RingkeepError(code, message, outcome, details);
 }
+
+/** Whether an error is about certificates, credentials or rights: somebody has to put that right. */
+export function isRefusal({ code }: RingkeepError): boolean {
+  return code === 'TLS_FAILED' || code === 'UNAUTHENTICATED' || code === 'PERMISSION_DENIED';
+}

@@ -5,7 +5,7 @@
  * is no second model to translate into.
  */
 import type { Outcome } from '../../common/errors.ts';
-import type { Topology, AckDefaults, MoveSettings, RouterRecord, Membership, Replica } from '../../common/topology.ts';
+import type { Topology, AckDefaults, MoveSettings, RouterRecord, StoredAccess, Membership, Replica } from '../../common/topology.ts';
 
 export type ReplicaState = 'follower' | 'leader' | 'learner' | 'damaged' | 'removed';
 /** The first message of every stream, from the side that opened it. */
@@ -18,7 +18,7 @@ export interface Hello {
   incarnation: string;
   boot: number;
   clientId: Uint8Array; // 16 random bytes; the deduplication session
-  auth: Uint8Array; // empty for now
+  auth: Uint8Array; // `Bearer TOKEN` or `Basic …` as in HTTP; empty: the metadata `authorization` counts, or else the certificate
   expectedNode: string; // node id that the caller means to reach; empty: any
   storeId: string; // node to router: the topology store that it follows at present; empty: none
   router?: RouterRecord | null; // of a router that follows another one, or calls on a node that has not attached
@@ -307,6 +307,15 @@ export interface Heartbeat {
   diskFull: boolean; // takes no copies of replicas, and when still less is free no writes
   durableLsn: number;
   figures: readonly ReplicaFigures[]; // of all replicas, now and then; else none
+  security?: Security | null; // absent: plain text on loopback
+}
+/** How a process is protected. */
+export interface Security {
+  tls: 'on' | 'both' | 'off'; // on, both (plain text too), off
+  exposed: boolean; // it takes plain text beyond loopback
+  expiresAt: number; // of its certificate or that one's authority, ms since 1970; 0: it has none
+  plainConnections: number; // with `both`: those that are open
+  accessRevision: number;
 }
 export interface ReplicaFigures {
   partition: number;
@@ -512,6 +521,26 @@ export interface SnapshotChunk {
   checksum: number; // CRC32C over lengths, keys and values
   gone: boolean; // the view no longer exists: start again
 }
+export interface AccessRequest {
+  hello: Hello | null;
+  order: string; // JSON, as src/common/access/orders.ts has it
+}
+export interface AccessReply {
+  answer: string; // JSON
+}
+export interface StoreAccessRequest {
+  hello: Hello | null;
+  access: StoredAccess | null;
+  basedOn: number; // revision
+}
+export interface StoreAccessReply {
+  later: StoredAccess | null; // what is stored in its place; absent: it is stored
+}
+export interface TellAccessRequest {
+  hello: Hello | null;
+  access: StoredAccess | null;
+}
+export type TellAccessReply = Record<string, never>;
 export interface MoveTopologyRequest {
   hello: Hello | null;
   to: string; // embedded, or etcd://HOST:PORT[,HOST:PORT][/PREFIX]
@@ -546,6 +575,7 @@ export interface NodeStatus {
   diskBytes: number;
   diskFull: boolean;
   draining: boolean;
+  security?: Security | null; // absent: plain text on loopback
 }
 export interface HotRequest {
   hello: Hello | null;
@@ -712,4 +742,7 @@ export interface Rpcs {
   hot: { request: HotRequest; response: HotReply };
   giveUp: { request: GiveUpRequest; response: GiveUpReply };
   moveTopology: { request: MoveTopologyRequest; response: MoveTopologyReply };
+  access: { request: AccessRequest; response: AccessReply };
+  storeAccess: { request: StoreAccessRequest; response: StoreAccessReply };
+  tellAccess: { request: TellAccessRequest; response: TellAccessReply };
 }

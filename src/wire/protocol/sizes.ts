@@ -168,7 +168,7 @@ export function sizeOfRouters(routers: Topology['routers'] = []): number {
 /** Estimates the encoded bytes of a topology. */
 export function sizeOfTopology(topology: Topology): number {
   let size = 108 + 3 * (topology.clusterId + (topology.moves?.leaderZone ?? '')).length;
-  size += sizeOfRouters(topology.routers);
+  size += sizeOfRouters(topology.routers) + (topology.access ? 24 + 3 * topology.access.policy.length : 0);
   for (const { keyspace } of topology.acks?.keyspaces ?? []) size += 16 + 3 * keyspace.length;
   for (const node of topology.nodes) {
     const texts = node.id + node.incarnation + node.address + node.clientAddress + node.zone + node.reason;
@@ -198,7 +198,7 @@ export function sizeOfControllerPart(part: ControllerPart): number {
 
 /** Estimates the encoded bytes of a message to a controller. */
 export function sizeOfNodePart(part: NodePart): number {
-  let size = 64;
+  let size = part.heartbeat?.security ? 112 : 64;
   for (const reply of part.sealReplies ?? []) {
     size += 100 + 3 * (reply.replica.length + reply.reservationId.length);
   }

@@ -4,9 +4,11 @@
  * INVARIANT: it listens beyond loopback only where the gRPC port may (`insecure`).
  */
 import { createServer as createHttp, type IncomingMessage, type ServerResponse } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import type { Registry } from '../../common/metrics.ts';
-import { cannotListen, checkListen, formatAddress } from '../dial/index.ts';
+import { checkListen, formatAddress } from '../dial/index.ts';
+import { type Arrival, type Guard, isMember } from './guard.ts';
+import { Port, peerOf } from './port.ts';
 
 /** What `/healthz` answers: 200 when `healthy`, else 503; all of it as JSON. */
 export interface Health {
@@ -18,6 +20,8 @@ export interface HttpOptions {
   /** HOST:PORT; port 0 takes a free one. */
   readonly listen: string;
   readonly insecure: boolean;
+  /** Absent: plain text, and everybody is let in. */
+  readonly guard?: Guard | undefined;
   readonly registry: Registry;
   readonly health: () => Health;
   /** Further pages, JSON on one line, by path. */
@@ -32,29 +36,51 @@ export interface HttpServer {
 }
 
 const HEADER_TIMEOUT_MS = 5_000;
+const STATUSES: Partial<Record<ErrorCode, number>> = {
+  TLS_FAILED: 400,
+  UNAUTHENTICATED: 401,
+  PERMISSION_DENIED: 403,
+  RATE_LIMITED: 429,
+};
+
+function refuse(error: unknown, response: ServerResponse): void {
+  if (!(error instanceof RingkeepError) || response.headersSent) return void response.destroy();
+  const status = STATUSES[error.code] ?? 503;
+  if (status === 401) response.setHeader('www-authenticate', 'Basic realm="ringkeep", Bearer');
+  if (error.retryAfterMs !== undefined)
+    response.setHeader('retry-after', Math.ceil(error.retryAfterMs / 1_000));
+  response.writeHead(status, { 'content-type': 'text/plain' }).end(`${error.message}\n`);
+}
 
 async function answer(
   options: HttpOptions,
+  arrival: Arrival | undefined,
   request: IncomingMessage,
   response: ServerResponse,
 ): Promise<void> {
-  const { pages = {} } = options;
-  const path = (request.url ?? '').split('?')[0];
-  if (request.method !== 'GET' && request.method !== 'HEAD') {
-    response.writeHead(405, { allow: 'GET, HEAD' }).end();
-  } else if (path === '/metrics') {
+  const { pages = {}, guard } = options;
+  const path = (request.url ?? '').split('?')[0]!;
+  const known = ['/metrics', '/healthz', ...Object.keys(pages)];
+  if (request.method !== 'GET' && request.method !== 'HEAD')
+    return void response.writeHead(405, { allow: 'GET, HEAD' }).end();
+  if (!known.includes(path))
+    return void response
+      .writeHead(404, { 'content-type': 'text/plain' })
+      .end(`GET one of ${known.join(', ')}\n`);
+  const { authorization = '' } = request.headers;
+  const caller = await guard?.admit({ call: `GET ${path}`, arrival, hello: null, authorization });
+  const json = { 'content-type': 'application/json' };
+  if (path === '/metrics') {
     const text = await options.registry.metrics();
     response.writeHead(200, { 'content-type': options.registry.contentType }).end(text);
   } else if (path === '/healthz') {
     const health = options.health();
-    const type = { 'content-type': 'application/json' };
-    response.writeHead(health.healthy ? 200 : 503, type).end(`${JSON.stringify(health)}\n`);
-  } else if (path !== undefined && Object.hasOwn(pages, path)) {
-    const text = await pages[path]!();
-    response.writeHead(200, { 'content-type': 'application/json' }).end(`${text}\n`);
+    // A probe needs no more, and has no credentials.
+    const shown = arrival?.isSecure && !isMember(caller) ? { healthy: health.healthy } : health;
+    response.writeHead(health.healthy ? 200 : 503, json).end(`${JSON.stringify(shown)}\n`);
   } else {
-    const known = ['/metrics', '/healthz', ...Object.keys(pages)].join(', ');
-    response.writeHead(404, { 'content-type': 'text/plain' }).end(`GET one of ${known}\n`);
+    const text = await pages[path]!();
+    response.writeHead(200, json).end(`${text}\n`);
   }
 }
 
@@ -65,23 +91,32 @@ async function answer(
 export async function createHttpServer(options: HttpOptions): Promise<HttpServer> {
   const where = checkListen(options.listen, options.insecure);
   const server = createHttp({ headersTimeout: HEADER_TIMEOUT_MS, requestTimeout: HEADER_TIMEOUT_MS });
+  const port = new Port({
+    helloTimeoutMs: HEADER_TIMEOUT_MS,
+    guard: options.guard,
+    alpn: 'http/1.1',
+    takesFrames: () => false,
+    onFrames: () => {},
+    onOther: (socket) => {
+      server.emit('connection', socket);
+      socket.resume();
+    },
+  });
   server.on('request', (request: IncomingMessage, response: ServerResponse) => {
     request.resume();
-    answer(options, request, response).catch(() => response.destroy());
+    answer(options, port.arrivalOf(peerOf(request.socket)), request, response).catch((error) =>
+      refuse(error, response),
+    );
   });
-  const port = await new Promise<number>((resolve, reject) => {
-    server.once('error', (cause: NodeJS.ErrnoException) => reject(cannotListen(where, cause.code, cause)));
-    server.listen({ ...where }, () => resolve((server.address() as AddressInfo).port));
-  });
-  let stopping: Promise<void> | undefined;
+  const bound = await port.bind(where);
+  // It keeps its time limits only from this event on.
+  server.emit('listening');
   return {
-    address: formatAddress({ host: where.host, port }),
-    stop: () => {
-      stopping ??= new Promise((resolve) => {
-        server.close(() => resolve());
-        server.closeAllConnections();
-      });
-      return stopping;
+    address: formatAddress({ host: where.host, port: bound }),
+    stop: async () => {
+      port.close();
+      server.close();
+      port.breakAll();
     },
   };
 }

@@ -1,17 +1,38 @@
 /**
- * The listening port of a server. Its first bytes tell whether a connection carries frames; all else is gRPC's.
+ * The listening port of a server. The first byte of a connection tells whether it speaks TLS, the first ones within whether it carries frames.
  * INVARIANT: a connection that does not show what it is within the time of a hello is closed.
  */
 import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
+import { HANDSHAKES_MAX } from '../../common/limits.ts';
 import { type Address, cannotListen, PREFACE_BYTES, PREFACES, type StreamName } from '../dial/index.ts';
+import type { Arrival, Guard } from './guard.ts';
+import { TlsDoor } from './tls-door.ts';
 
 const NAMES = Object.keys(PREFACES) as StreamName[];
+const TLS_HANDSHAKE = 0x16;
+/** Whatever is no TLS ends a handshake with an error that says so. */
+const NO_TLS = 'this port speaks plain text\r\n';
+
+interface Connection {
+  readonly socket: Socket;
+  /** Null until it has shown what it carries. */
+  arrival: Arrival | null;
+}
+
+/** As gRPC tells it of a call. */
+export function peerOf({ remoteAddress, remotePort }: Socket): string {
+  return `${remoteAddress}:${remotePort}`;
+}
 
 /** Who takes connections. All that has arrived is still to be read from them, except for a preface of frames. */
 export interface PortOptions {
   readonly helloTimeoutMs: number;
+  /** Absent: no TLS. */
+  readonly guard: Guard | undefined;
+  /** What TLS calls the protocol of those that carry no frames. */
+  readonly alpn: 'h2' | 'http/1.1';
   /** Whether frames are taken for that stream. */
   takesFrames(name: StreamName): boolean;
   onFrames(name: StreamName, socket: Socket): void;
@@ -22,14 +43,25 @@ export interface PortOptions {
 export class Port {
   readonly #options: PortOptions;
   readonly #listeners: Server[] = [];
-  readonly #sockets = new Set<Socket>();
+  readonly #connections = new Map<string, Connection>();
+  /** The timers of those that have not shown what they carry, the oldest first. */
+  readonly #unknown = new Map<Socket, NodeJS.Timeout>();
+  readonly #door: TlsDoor | undefined;
 
   constructor(options: PortOptions) {
     this.#options = options;
+    this.#door =
+      options.guard &&
+      new TlsDoor(options.guard, options.alpn, (socket, arrival) => this.#look(socket, arrival));
+  }
+
+  /** Returns what is known of an open connection, by `peerOf`. */
+  arrivalOf(peer: string): Arrival | undefined {
+    return this.#connections.get(peer)?.arrival ?? undefined;
   }
 
   get connections(): number {
-    return this.#sockets.size;
+    return this.#connections.size;
   }
 
   /**
@@ -67,30 +99,71 @@ export class Port {
 
   /** Breaks all connections without a word. */
   breakAll(): void {
-    for (const socket of this.#sockets) socket.destroy();
+    for (const { socket } of this.#connections.values()) socket.destroy();
   }
 
   #accept(socket: Socket): void {
-    const timer = setTimeout(() => socket.destroy(), this.#options.helloTimeoutMs);
-    this.#sockets.add(socket);
     // 'close' follows.
     socket.on('error', () => {});
+    const peer = peerOf(socket);
+    // One port of the other side may be connected to two addresses of this machine: neither must be taken for the other.
+    if (this.#connections.has(peer)) return void socket.destroy();
+    const connection: Connection = { socket, arrival: null };
+    this.#connections.set(peer, connection);
+    if (this.#door !== undefined && this.#unknown.size >= HANDSHAKES_MAX)
+      this.#drop(this.#unknown.keys().next().value!);
+    this.#unknown.set(
+      socket,
+      setTimeout(() => this.#drop(socket), this.#options.helloTimeoutMs),
+    );
     socket.once('close', () => {
-      clearTimeout(timer);
-      this.#sockets.delete(socket);
+      this.#stopTimer(socket);
+      this.#connections.delete(peer);
+      if (connection.arrival?.isSecure === false) this.#options.guard?.countPlain(-1);
     });
+    socket.once('data', (chunk: Buffer) => {
+      if (chunk[0] === TLS_HANDSHAKE && this.#door === undefined) return void socket.end(NO_TLS);
+      socket.pause().unshift(chunk);
+      if (chunk[0] === TLS_HANDSHAKE) this.#door!.take(socket);
+      else
+        this.#look(socket, {
+          host: socket.remoteAddress ?? '',
+          isSecure: false,
+          certificate: null,
+          trouble: '',
+        });
+    });
+  }
+
+  #stopTimer(socket: Socket): void {
+    clearTimeout(this.#unknown.get(socket));
+    this.#unknown.delete(socket);
+  }
+
+  #drop(socket: Socket): void {
+    this.#stopTimer(socket);
+    socket.destroy();
+  }
+
+  /** Hands a connection on by its first bytes; with TLS `socket` is the one within. */
+  #look(socket: Socket, arrival: Arrival): void {
+    const connection = this.#connections.get(peerOf(socket));
+    if (connection === undefined) return void socket.destroy();
     let head = Buffer.alloc(0);
     const look = (chunk: Buffer): void => {
       head = Buffer.concat([head, chunk]);
       const text = head.toString('latin1', 0, PREFACE_BYTES);
       const name = NAMES.find((each) => PREFACES[each].startsWith(text) && this.#options.takesFrames(each));
       if (name !== undefined && text.length < PREFACE_BYTES) return;
-      clearTimeout(timer);
+      this.#stopTimer(connection.socket);
+      if (connection.socket.destroyed) return;
+      connection.arrival = arrival;
+      if (!arrival.isSecure) this.#options.guard?.countPlain(1);
       socket.off('data', look).pause();
       socket.unshift(name === undefined ? head : head.subarray(PREFACE_BYTES));
       if (name === undefined) this.#options.onOther(socket);
       else this.#options.onFrames(name, socket);
     };
-    socket.on('data', look);
+    socket.on('data', look).resume();
   }
 }

@@ -8,6 +8,7 @@ import type { Socket } from 'node:net';
 import { KEEPALIVE_MS, SERVER_KEEPALIVE_MS } from '../../common/limits.ts';
 import { type Method, methods } from '../codecs/index.ts';
 import { FrameReader, frameOf, Liveness, PREFACES, type StreamName } from '../dial/index.ts';
+import { peerOf } from './port.ts';
 import type { Call, Gate } from './streams.ts';
 
 /** Emits 'data' with each message, and 'cancelled'. A caller that stops writing has gone: there is no half-closed stream. */
@@ -25,7 +26,7 @@ export class ServedFrames extends EventEmitter implements Call<unknown>, Gate {
   constructor(name: StreamName, socket: Socket) {
     super();
     this.#socket = socket;
-    this.#peer = `${socket.remoteAddress}:${socket.remotePort}`;
+    this.#peer = peerOf(socket);
     this.#method = methods[name] as Method<unknown, unknown>;
     this.#liveness = new Liveness(socket, {
       // Only for a caller that gets through, or is not read: one whose bytes are lost has to notice.

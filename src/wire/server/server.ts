@@ -10,22 +10,18 @@ import {
   type ConnectionInjector,
   logVerbosity,
   Server,
+  ServerCredentials,
   type ServerDuplexStream,
   setLogVerbosity,
 } from '@grpc/grpc-js';
 import { RingkeepError } from '../../common/errors.ts';
 import * as limits from '../../common/limits.ts';
 import { services } from '../codecs/index.ts';
-import {
-  type Address,
-  checkListen,
-  formatAddress,
-  type StreamName,
-  serverCredentials,
-} from '../dial/index.ts';
+import { type Address, checkListen, formatAddress, type StreamName } from '../dial/index.ts';
 import type { ClientMessage, ServerIdentity, ServerMessage, Services, StreamEnd } from '../protocol/index.ts';
 import { ServerLoad } from './admission.ts';
 import { DEFAULT_LIMITS, overloaded, type StreamLimits } from './bounds.ts';
+import type { Guard } from './guard.ts';
 import type { Host } from './host.ts';
 import { Port } from './port.ts';
 import { ServedFrames } from './served-frames.ts';
@@ -47,6 +43,8 @@ export interface ServerOptions {
   readonly listen: string;
   /** Allows addresses that other machines can reach. */
   readonly insecure: boolean;
+  /** Absent: plain text, and everybody is let in. */
+  readonly guard?: Guard | undefined;
   readonly identity: () => ServerIdentity;
   readonly services: Services;
   readonly limits?: Partial<StreamLimits>;
@@ -110,18 +108,28 @@ class ListeningServer implements WireServer {
   #stopping: Promise<void> | undefined;
 
   constructor(options: ServerOptions) {
+    const { guard } = options;
     this.#host = {
       limits: { ...DEFAULT_LIMITS, ...options.limits },
       load: new ServerLoad(() => this.#startPeriods()),
       identity: options.identity,
       takeSlot: (of) => this.#takeSlot(of),
+      ...(guard && {
+        admit: (call, origin, hello) => {
+          const authorization = String(origin.metadata?.get('authorization')[0] ?? '');
+          return guard.admit({ call, arrival: this.#port.arrivalOf(origin.getPeer()), hello, authorization });
+        },
+      }),
     };
     this.#server = new Server({ ...SERVER_OPTIONS, interceptors: [readGates] });
-    this.#standard = new StandardServices(this.#server);
-    this.#addServices(options.services);
-    this.#injector = this.#server.createConnectionInjector(serverCredentials());
+    this.#standard = new StandardServices(this.#server, this.#host);
+    this.#addServices(guard?.protect(options.services) ?? options.services);
+    // TLS is the port's.
+    this.#injector = this.#server.createConnectionInjector(ServerCredentials.createInsecure());
     this.#port = new Port({
       helloTimeoutMs: this.#host.limits.helloTimeoutMs,
+      guard,
+      alpn: 'h2',
       takesFrames: (name) =>
         name in this.#streams &&
         (options.identity().protocolMax ?? limits.PROTOCOL_MAX) >= limits.FRAMES_PROTOCOL,

@@ -2,12 +2,17 @@
  * gRPC's own services, health and reflection. Their libraries take longer to load than all the rest of a server takes to start, and
  * most servers are never asked: each is loaded by its first call.
  */
+import type { EventEmitter } from 'node:events';
 import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
 import type { MethodDefinition, Server, UntypedHandleCall } from '@grpc/grpc-js';
 import type { PackageDefinition } from '@grpc/proto-loader';
 import type { HealthImplementation } from 'grpc-health-check';
+import type { RingkeepError } from '../../common/errors.ts';
 import { DECODED_AS } from '../codecs/index.ts';
+import { toFailure } from '../protocol/index.ts';
+import { type Host, type Origin, whenAdmitted } from './host.ts';
+import { toStatus } from './unary.ts';
 
 const load = createRequire(import.meta.url);
 
@@ -44,7 +49,7 @@ function methodsOf(add: Add): Map<string, Method> {
   return methods;
 }
 
-function addLazily(server: Server, types: Record<string, string>, add: Add): void {
+function addLazily(server: Server, host: Host, types: Record<string, string>, add: Add): void {
   let methods: Map<string, Method> | undefined;
   for (const [path, type] of Object.entries(types)) {
     const method = (): Method => {
@@ -53,7 +58,15 @@ function addLazily(server: Server, types: Record<string, string>, add: Add): voi
     };
     server.register(
       path,
-      (...call: unknown[]) => Reflect.apply(method().handle, undefined, call),
+      (call: Origin & EventEmitter, callback?: (error: unknown) => void) => {
+        const refuse = (error: RingkeepError): void => {
+          const status = toStatus(toFailure(error));
+          if (callback === undefined) call.emit('error', status);
+          else callback(status);
+        };
+        const serve = () => Reflect.apply(method().handle, undefined, [call, callback]);
+        whenAdmitted(host, [path.slice(path.lastIndexOf('.') + 1), call, null], serve, refuse);
+      },
       (response) => method().responseSerialize(response),
       (bytes) => method().requestDeserialize(bytes),
       type,
@@ -65,13 +78,13 @@ export class StandardServices {
   #health: HealthImplementation | undefined;
   #status: 'SERVING' | 'NOT_SERVING' = 'NOT_SERVING';
 
-  constructor(server: Server) {
-    addLazily(server, HEALTH, (target) => {
+  constructor(server: Server, host: Host) {
+    addLazily(server, host, HEALTH, (target) => {
       const library: typeof import('grpc-health-check') = load('grpc-health-check');
       this.#health = new library.HealthImplementation({ '': this.#status });
       this.#health.addToServer(target);
     });
-    addLazily(server, REFLECTION, (target) => {
+    addLazily(server, host, REFLECTION, (target) => {
       const library: typeof import('@grpc/reflection') = load('@grpc/reflection');
       new library.ReflectionService(packageDefinition()).addToServer(target);
     });

@@ -181,9 +181,13 @@ describe.each(TRANSPORTS)('Session by %s', (_transport, version) => {
 
   it('ends a stream that says no hello in time', async () => {
     const server = await serve(recorder(), { limits: { helloTimeoutMs: 30 } });
-    const { openChannel } = await import('../dial/channel.ts');
+    const { Channel } = await import('../dial/channel.ts');
     const { methods } = await import('../codecs/services.ts');
-    const channel = openChannel(server.address);
+    const channel = new Channel({
+      address: server.address,
+      credentials: null,
+      expected: { roles: [], name: '' },
+    });
     cleanups.push(() => channel.close());
     let code: string | undefined;
     const { path, requestSerialize, responseDeserialize } = methods.session;

@@ -4,6 +4,7 @@
  * INVARIANT: `onEnd` runs once, in a turn of its own, whoever ended the stream; nothing is written after the last word.
  * INVARIANT: a stream keeps its slot of SERVER_STREAMS_MAX until the transport is done with it, not only until we are:
  * a client that does not read cannot pile up ended streams.
+ * INVARIANT: the policy is told to, and believed of, nobody but nodes and routers that have shown their certificates.
  * INVARIANT: a stream whose reader is slow costs at most its bound: replication and control are refused (`push` and
  * `send` return false; the protocols above send again), a watcher is ended and comes back for the full topology.
  */
@@ -11,11 +12,12 @@ import type { EventEmitter } from 'node:events';
 import { type Metadata, ServerInterceptingCall, type ServerInterceptor } from '@grpc/grpc-js';
 import { assert, RingkeepError } from '../../common/errors.ts';
 import { PROTOCOL_MAX } from '../../common/limits.ts';
-import type { RouterRecord, Topology } from '../../common/topology.ts';
+import { type RouterRecord, type Topology, withoutAccess } from '../../common/topology.ts';
 import { Outbox, type OutboxOptions } from '../dial/index.ts';
 import {
   type AttachSink,
   answerHello,
+  type Caller,
   type ClientMessage,
   type ControlHandler,
   type ControllerMessage,
@@ -47,14 +49,14 @@ import {
 } from '../protocol/index.ts';
 import { StreamAdmission } from './admission.ts';
 import { overloaded } from './bounds.ts';
-import { type Host, orRefuse } from './host.ts';
+import { isMember } from './guard.ts';
+import { type Host, type Origin, orRefuse, whenAdmitted } from './host.ts';
 
 /** What is used of a gRPC server call; served-frames.ts has the same. */
-export interface Call<Message> extends EventEmitter {
+export interface Call<Message> extends EventEmitter, Origin {
   readonly request?: Hello;
   write(message: Message, taken: () => void): void;
   end(): void;
-  getPeer(): string;
 }
 
 /** Stops and continues the reading of a call. */
@@ -64,6 +66,10 @@ export interface Gate {
 }
 
 interface StreamOptions<Item, Message> extends Omit<OutboxOptions<Item>, 'write'> {
+  /** `Service/Method`. */
+  readonly name: string;
+  /** Closed while the caller signs in; without one, the caller has to be silent meanwhile. */
+  readonly gate?: Gate;
   /** Of no items: an empty message. */
   compose(items: Item[]): Message;
   /** The stream is over for us, if not yet for the transport; told before the sink is. */
@@ -79,6 +85,8 @@ class ServerStream<Item, Message, Sink extends EndSink = EndSink> implements Str
   readonly #options: StreamOptions<Item, Message>;
   #sink: Sink | undefined;
   #helloTimer: NodeJS.Timeout | undefined;
+  /** What has come while the caller signs in; null at all other times. */
+  #held: (() => void)[] | null = null;
   #ended = false;
 
   /** Takes a slot before the first message is read, or fails the stream. */
@@ -117,14 +125,19 @@ class ServerStream<Item, Message, Sink extends EndSink = EndSink> implements Str
     this.#helloTimer = setTimeout(() => {
       this.fail(new RingkeepError('DEADLINE_EXCEEDED', 'no hello came'));
     }, this.#host.limits.helloTimeoutMs);
-    this.#call.on('data', (message: Received) => {
-      if (!this.#ended) onMessage(message);
-    });
-    this.#call.on('end', () => {
-      if (this.#sink !== undefined) return onHalfClose();
+    const onData = (message: Received): void => {
+      if (this.#ended) return;
+      if (this.#held === null) onMessage(message);
+      else if (this.#options.gate !== undefined) this.#held.push(() => onData(message));
+      else this.fail(new RingkeepError('INVALID_ARGUMENT', 'a message before the welcome'));
+    };
+    const onEnd = (): void => {
+      if (this.#held !== null) this.#held.push(onEnd);
+      else if (this.#sink !== undefined) onHalfClose();
       // Also the way in which the transport shows a first message that was cut off.
-      this.fail(new RingkeepError('INVALID_ARGUMENT', 'the stream ended before its hello'));
-    });
+      else this.fail(new RingkeepError('INVALID_ARGUMENT', 'the stream ended before its hello'));
+    };
+    this.#call.on('data', onData).on('end', onEnd);
   }
 
   /** Accepts a caller that says nothing but its hello: gRPC has that with the call, frames bring it next. */
@@ -138,15 +151,34 @@ class ServerStream<Item, Message, Sink extends EndSink = EndSink> implements Str
     this.read(onHello, () => this.close());
   }
 
-  /** Checks a hello and has `open` make the sink; a RingkeepError of either fails the stream. */
-  accept(hello: Hello | null, open: (peer: Peer, welcome: Welcome) => Sink): void {
+  /** Checks a caller and its hello, and has `open` make the sink; a RingkeepError of any fails the stream. Then `accepted` runs. */
+  accept(
+    hello: Hello | null,
+    open: (peer: Peer, welcome: Welcome) => Sink,
+    accepted?: (sink: Sink) => void,
+  ): void {
     if (this.#ended) return;
     clearTimeout(this.#helloTimer);
-    this.#orFail(() => {
+    const { name, gate } = this.#options;
+    const serve = (caller: Caller | undefined): void => {
+      if (this.#ended) return;
+      const held = this.#held ?? [];
+      this.#held = null;
       const welcome = answerHello(hello, this.#host.identity(), this.#host.limits.inFlightMax);
       assert(hello !== null, 'a hello that is answered exists');
-      this.#sink = open({ hello, protocol: welcome.protocol, remote: this.#call.getPeer() }, welcome);
-    });
+      const peer = {
+        hello,
+        protocol: welcome.protocol,
+        remote: this.#call.getPeer(),
+        ...(caller && { caller }),
+      };
+      this.#sink = open(peer, welcome);
+      accepted?.(this.#sink);
+      for (const take of held) take();
+    };
+    if (!whenAdmitted(this.#host, [name, this.#call, hello], serve, (error) => this.fail(error))) return;
+    this.#held = [];
+    gate?.close();
   }
 
   /** Writes past the outbox, before anything else. */
@@ -234,6 +266,8 @@ export class ServedRequests implements ReplyStream {
     this.#gate = gate;
     this.#requests = new StreamAdmission(host.limits, host.load, call.getPeer(), () => this.bufferedBytes);
     this.#stream = new ServerStream<ReplyItem, ServerMessage, RequestSink>(call, host, {
+      name: 'KeyValue/Session',
+      gate,
       sizeOf: (item) => ('goaway' in item ? 4 + sizeOfRouters(item.routers) : sizeOfReply(item)),
       compose: composeReplies,
       bytesMax: Number.POSITIVE_INFINITY,
@@ -332,16 +366,17 @@ export class ServedRequests implements ReplyStream {
   #receive(message: ClientMessage, handler: KeyValueHandler): void {
     const stream = this.#stream;
     if (stream.sink === undefined) {
-      stream.accept(message.hello, (peer, welcome) => {
+      const open = (peer: Peer, welcome: Welcome): RequestSink => {
         stream.writeWelcome(welcome);
         if (peer.hello.role === 'router') this.#requests.widenForRouter(peer.remote);
         return handler.onStream(peer, this);
-      });
-      if (stream.sink === undefined) return;
-    } else if (message.hello !== null)
-      return stream.fail(new RingkeepError('INVALID_ARGUMENT', 'a second hello'));
-    this.#dispatch(message, stream.sink);
-    this.#regulate();
+      };
+      stream.accept(message.hello, open, () => this.#receive({ ...message, hello: null }, handler));
+    } else if (message.hello !== null) stream.fail(new RingkeepError('INVALID_ARGUMENT', 'a second hello'));
+    else {
+      this.#dispatch(message, stream.sink);
+      this.#regulate();
+    }
   }
 
   #dispatch(message: ClientMessage, sink: RequestSink): void {
@@ -460,6 +495,7 @@ export function serveSubscribe(
   onEnd: () => void,
 ): StreamEnd {
   const stream = new ServerStream<PeerMessage, PeerBatch>(call, host, {
+    name: 'Replication/Subscribe',
     sizeOf: sizeOfPeerMessage,
     compose: (messages) => ({ welcome: null, failure: null, messages }),
     bytesMax: Number.POSITIVE_INFINITY,
@@ -482,6 +518,10 @@ export function serveSubscribe(
   return stream;
 }
 
+function fitFor<T extends Topology | null>({ caller }: Peer, topology: T): T {
+  return isMember(caller) ? topology : withoutAccess(topology);
+}
+
 /** Serves TopologyService.Watch. `onEnd` is told when the stream is over. */
 export function serveWatch(
   call: Call<TopologyMessage>,
@@ -490,19 +530,22 @@ export function serveWatch(
   onEnd: () => void,
 ): StreamEnd {
   const stream = new ServerStream<Topology, TopologyMessage>(call, host, {
+    name: 'TopologyService/Watch',
     sizeOf: sizeOfTopology,
     compose: (items) => ({ topology: items[0] ?? null, failure: null }),
     bytesMax: host.limits.pushBytesMax,
     messageItems: 1,
     onEnd,
   });
-  const send = (topology: Topology): void => {
-    if (stream.ended || stream.outbox.push(topology)) return;
-    // What is queued would not be read either.
-    stream.outbox.close();
-    stream.fail(overloaded('the watcher does not read'));
-  };
-  stream.acceptReader((peer) => handler.onWatch(peer, Object.assign(stream, { send })));
+  const sendTo =
+    (peer: Peer) =>
+    (topology: Topology): void => {
+      if (stream.ended || stream.outbox.push(fitFor(peer, topology))) return;
+      // What is queued would not be read either.
+      stream.outbox.close();
+      stream.fail(overloaded('the watcher does not read'));
+    };
+  stream.acceptReader((peer) => handler.onWatch(peer, Object.assign(stream, { send: sendTo(peer) })));
   return stream;
 }
 
@@ -523,13 +566,13 @@ export function serveAttach(
   onEnd: () => void,
 ): StreamEnd {
   const stream = new ServerStream<ControllerPart, ControllerMessage, AttachSink>(call, host, {
+    name: 'Control/Attach',
     sizeOf: sizeOfControllerPart,
     compose: (items) => ({ ...NO_CONTROL, ...items[0] }),
     bytesMax: host.limits.pushBytesMax,
     messageItems: 1,
     onEnd,
   });
-  const send = (part: ControllerPart): boolean => stream.outbox.push(part);
   const receive = (message: NodeMessage): void => {
     if (stream.sink !== undefined) return stream.sink.onMessage(message);
     const { hello, register, reports, topology } = message;
@@ -537,7 +580,13 @@ export function serveAttach(
       if (register === null || peer.hello.role !== 'node')
         throw new RingkeepError('INVALID_ARGUMENT', 'a node registers with its first message');
       stream.writeWelcome(welcome);
-      return handler.onAttach(peer, { register, reports, topology }, Object.assign(stream, { send }));
+      const send = (part: ControllerPart): boolean =>
+        stream.outbox.push(part.topology ? { ...part, topology: fitFor(peer, part.topology) } : part);
+      return handler.onAttach(
+        peer,
+        { register, reports, topology: fitFor(peer, topology) },
+        Object.assign(stream, { send }),
+      );
     });
   };
   stream.read(receive, () => stream.close());

@@ -10,6 +10,7 @@ import { randomBytes } from 'node:crypto';
 import { type handleUnaryCall, Metadata, type ServerUnaryCall, status as Status } from '@grpc/grpc-js';
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import { PROTOCOL_MIN, REQUEST_TIMEOUT_MS, REQUEST_TIMEOUT_MS_MAX } from '../../common/limits.ts';
+import { withoutAccess } from '../../common/topology.ts';
 import { failureCodec, type Method, methods } from '../codecs/index.ts';
 import { FAILURE_TRAILER } from '../dial/index.ts';
 import {
@@ -19,6 +20,7 @@ import {
   type AdminName,
   type AdminRequest,
   answerHello,
+  type Caller,
   type Failure,
   type KeyValueHandler,
   LINEARIZABLE_GET,
@@ -29,12 +31,13 @@ import {
   type Request,
   type RequestSink,
   refuseOlder,
+  type StatusReply,
   toFailure,
   type UnaryRequest,
   type Value,
 } from '../protocol/index.ts';
 import { overloaded } from './bounds.ts';
-import { type Host, orRefuse } from './host.ts';
+import { type Host, orRefuse, whenAdmitted } from './host.ts';
 
 const STATUSES: Record<ErrorCode, Status> = {
   INVALID_ARGUMENT: Status.INVALID_ARGUMENT,
@@ -75,11 +78,15 @@ const STATUSES: Record<ErrorCode, Status> = {
   // It is repaired from the other replicas: asking again helps.
   DAMAGED: Status.UNAVAILABLE,
   WRITE_LOST: Status.DATA_LOSS,
+  TLS_FAILED: Status.FAILED_PRECONDITION,
+  UNAUTHENTICATED: Status.UNAUTHENTICATED,
+  PERMISSION_DENIED: Status.PERMISSION_DENIED,
+  RATE_LIMITED: Status.RESOURCE_EXHAUSTED,
   INTERNAL: Status.INTERNAL,
 };
 
 /** Converts a Failure to what grpc-js takes as an error. The text is plain ASCII, as a header must be. */
-function toStatus(failure: Failure): { code: Status; details: string; metadata: Metadata } {
+export function toStatus(failure: Failure): { code: Status; details: string; metadata: Metadata } {
   const metadata = new Metadata();
   metadata.set(FAILURE_TRAILER, failureCodec.serialize(failure));
   const code = STATUSES[failure.code as ErrorCode] ?? Status.INTERNAL;
@@ -203,7 +210,9 @@ export class UnaryMethods {
   keyValue(handler: KeyValueHandler): Record<UnaryKind, handleUnaryCall<UnaryRequest, Value | Receipt>> {
     const method = (kind: UnaryKind) =>
       this.#method<UnaryRequest, Value | Receipt>(
-        (call, ending) => this.#serveRequest(call, handler, kind, ending),
+        'KeyValue',
+        kind,
+        (call, peer, ending) => this.#serveRequest(call, peer, handler, kind, ending),
         kind === 'get' ? (response) => (response as Value).value.length : null,
       );
     return {
@@ -225,30 +234,41 @@ export class UnaryMethods {
     const { field, since = PROTOCOL_MIN, isLongRead, ifUnhandled = name }: AdminCall = ADMIN_CALLS[name];
     const serve = (
       call: ServerUnaryCall<AdminRequest, unknown>,
+      peer: Peer,
       { answer, orFail }: Ending<unknown>,
     ): void => {
-      const peer = this.#callerOf(call);
       if (peer.protocol < since) throw refuseOlder(peer.protocol, since, this.#host.identity());
       const argument = field === undefined ? call.request : Reflect.get(call.request, field);
       const answered: Promise<unknown> | undefined = handler[name]?.(peer, argument as never);
       if (answered === undefined) throw new RingkeepError('INVALID_ARGUMENT', ifUnhandled);
-      answered.then(answer, (error: unknown) =>
-        orFail(() => {
-          throw error;
-        }),
+      const shown = (reply: unknown) =>
+        name === 'status'
+          ? { ...(reply as StatusReply), topology: withoutAccess((reply as StatusReply).topology) }
+          : reply;
+      answered.then(
+        (reply) => answer(shown(reply)),
+        (error: unknown) =>
+          orFail(() => {
+            throw error;
+          }),
       );
     };
-    return this.#method(serve, isLongRead ? (methods[name] as Method<unknown, unknown>).responseBytes : null);
+    return this.#method(
+      'Admin',
+      name,
+      serve,
+      isLongRead ? (methods[name] as Method<unknown, unknown>).responseBytes : null,
+    );
   }
 
   #serveRequest(
     call: ServerUnaryCall<UnaryRequest, unknown>,
+    caller: Peer,
     handler: KeyValueHandler,
     kind: UnaryKind,
     { answer, fail }: Ending<Value | Receipt>,
   ): void {
     const given = completeRequest(call.request.request, kind, deadlineLeftMs(call));
-    const caller = this.#callerOf(call);
     const needsId = kind !== 'get' && given.clientId.length === 0 && caller.hello.clientId.length === 0;
     const lent = needsId ? this.#pool.take() : undefined;
     const peer = lent ? { ...caller, hello: { ...caller.hello, clientId: lent.clientId } } : caller;
@@ -279,16 +299,20 @@ export class UnaryMethods {
   }
 
   /** Checks the hello of a call, which may have none. @throws RingkeepError as `answerHello` */
-  #callerOf(call: ServerUnaryCall<AdminRequest | UnaryRequest, unknown>): Peer {
+  #peerOf(call: ServerUnaryCall<AdminRequest, unknown>, caller: Caller | undefined): Peer {
     const hello = call.request.hello ?? makeHello({ role: 'client' });
-    return { hello, protocol: answerHello(hello, this.#host.identity()).protocol, remote: call.getPeer() };
+    const { protocol } = answerHello(hello, this.#host.identity());
+    return { hello, protocol, remote: call.getPeer(), ...(caller && { caller }) };
   }
 
   /** Returns a method that holds a slot while `serve` works. With `sizeOf`, its replies need room. */
-  #method<Asked, Response>(
-    serve: (call: ServerUnaryCall<Asked, Response>, ending: Ending<Response>) => void,
+  #method<Asked extends AdminRequest, Response>(
+    service: string,
+    method: string,
+    serve: (call: ServerUnaryCall<Asked, Response>, peer: Peer, ending: Ending<Response>) => void,
     sizeOf: ((response: Response) => number) | null,
   ): handleUnaryCall<Asked, Response> {
+    const name = `${service}/${method[0]!.toUpperCase()}${method.slice(1)}`;
     return (call, callback) => {
       let release: (() => void) | undefined;
       const fail = (failure: Failure): void => {
@@ -301,10 +325,15 @@ export class UnaryMethods {
         release?.();
         callback(null, response);
       };
-      const orFail = (run: () => void): void => orRefuse(run, (error) => fail(toFailure(error)));
+      const refuse = (error: RingkeepError): void => fail(toFailure(error));
+      const orFail = (run: () => void): void => orRefuse(run, refuse);
+      const admitted = (caller: Caller | undefined): void => {
+        if (call.cancelled) throw new RingkeepError('CANCELLED', 'the caller has gone');
+        serve(call, this.#peerOf(call, caller), { answer, fail, orFail });
+      };
       orFail(() => {
         release = this.#host.takeSlot('calls');
-        serve(call, { answer, fail, orFail });
+        whenAdmitted(this.#host, [name, call, call.request.hello], admitted, refuse);
       });
     };
   }

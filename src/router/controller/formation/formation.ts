@@ -6,7 +6,7 @@
  * after every partition's, so a partition record that is missing beside it was lost, not forgotten.
  * INVARIANT: an old cluster is brought back into an empty store only, never beside the records of a begun new one.
  */
-import { ACK_DEFAULTS } from '../../../common/topology.ts';
+import { ACK_DEFAULTS, laterAccess, type StoredAccess } from '../../../common/topology.ts';
 import { placePartitions } from '../replicas/index.ts';
 import {
   bootstrapRecord,
@@ -67,9 +67,17 @@ function bringBack(context: Context, nodes: readonly NodeState[]): Formation {
     };
   }
   const { clusterId, partitions, replicationFactor, acks = null, moves = null } = newest;
+  const access = topologies.reduce<StoredAccess | null>((later, one) => laterAccess(later, one.access), null);
   if (!context.store.busy('cluster')) {
     emit(context, 'warn', 'cluster_record_rebuilt', { clusterId, partitions, replicationFactor });
-    context.store.writeCluster({ clusterId, partitions, replicationFactor, acks, moves });
+    context.store.writeCluster({
+      clusterId,
+      partitions,
+      replicationFactor,
+      acks,
+      moves,
+      ...(access && { access }),
+    });
   }
   return { mode: 'forming', waitingFor: 'the cluster record' };
 }

@@ -4,7 +4,14 @@
  * lost at any time without harm.
  */
 import type { Random } from '../../../common/random.ts';
-import type { Leader, Membership, MoveSettings, PartitionRecord, Replica } from '../../../common/topology.ts';
+import type {
+  Leader,
+  Membership,
+  MoveSettings,
+  PartitionRecord,
+  Replica,
+  StoredAccess,
+} from '../../../common/topology.ts';
 import type { AckName, SealReply, StuckVoter } from '../../../wire/protocol/index.ts';
 import { type ControllerEvent, Outbox } from './effects.ts';
 import { NodeRegistry } from './nodes.ts';
@@ -92,6 +99,8 @@ class PendingOrders {
   readonly acks = new Map<string, AckName>();
   readonly membership = new Map<string, Membership>();
   configuration: MoveConfiguration = {};
+  /** The latest policy that was offered. */
+  access: StoredAccess | null = null;
   /** To plan at once, also after an abort; to end the plan that runs. */
   plan = false;
   abort = false;

@@ -1,5 +1,11 @@
 /** What the topology store holds: the record of the cluster with its plan of moves, and one of each node and partition. */
-import type { AckDefaults, MoveSettings, NodeRecord, PartitionRecord } from '../../../common/topology.ts';
+import type {
+  AckDefaults,
+  MoveSettings,
+  NodeRecord,
+  PartitionRecord,
+  StoredAccess,
+} from '../../../common/topology.ts';
 
 /** The record under the key `cluster`, written last when the cluster is formed; later only its configuration changes. */
 export interface ClusterRecord {
@@ -13,6 +19,8 @@ export interface ClusterRecord {
   readonly moves?: MoveSettings | null;
   /** The last plan of moves; none: there was none yet. A field, since earlier versions start on no store with a key they do not know. */
   readonly rebalance?: MovePlan | null;
+  /** None: `FIRST_POLICY`. */
+  readonly access?: StoredAccess;
 }
 
 /** One voter changes its node; without `from` one is added, without `to` one is given up. */

@@ -1,9 +1,8 @@
 /**
- * A log file of bounded size: when it is full it becomes `NAME.1`, in place of the one before it. So at most twice
- * `bytesMax` are kept.
+ * A log file of bounded size: when it is full it becomes `NAME.1`, that one `NAME.2`, and so on as far as they are kept.
  * INVARIANT: trouble with the disk loses log lines, never the process that writes them.
  */
-import { closeSync, fstatSync, openSync, renameSync, writeSync } from 'node:fs';
+import { closeSync, existsSync, fstatSync, openSync, renameSync, writeSync } from 'node:fs';
 
 /** Size of one log file, in bytes. */
 export const LOG_BYTES_MAX = 8 * 1024 * 1024;
@@ -12,28 +11,36 @@ export const LOG_BYTES_MAX = 8 * 1024 * 1024;
 export class RotatingFile {
   readonly #path: string;
   readonly #bytesMax: number;
+  readonly #kept: number;
   #file: number | null = null;
   #bytes = 0;
 
-  constructor(path: string, bytesMax: number = LOG_BYTES_MAX) {
+  /** `kept`: full files beside the one that is written. */
+  constructor(path: string, bytesMax: number = LOG_BYTES_MAX, kept = 1) {
+    this.#kept = kept;
     this.#path = path;
     this.#bytesMax = bytesMax;
   }
 
-  /** Appends whole pieces; a piece is never divided between two files. */
-  write(piece: Uint8Array): void {
+  /** Appends whole pieces; a piece is never divided between two files. Returns whether it was written. */
+  write(piece: Uint8Array): boolean {
     try {
       // A file that somebody has deleted would take lines that nobody can read.
       if (this.#file !== null && fstatSync(this.#file).nlink === 0) this.close();
       let file = this.#file ?? this.#open();
       if (this.#bytes > 0 && this.#bytes + piece.length > this.#bytesMax) {
         this.close();
+        for (let n = this.#kept - 1; n > 0; n--)
+          if (existsSync(`${this.#path}.${n}`)) renameSync(`${this.#path}.${n}`, `${this.#path}.${n + 1}`);
         renameSync(this.#path, `${this.#path}.1`);
         file = this.#open();
       }
-      this.#bytes += writeSync(file, piece);
+      const written = writeSync(file, piece);
+      this.#bytes += written;
+      return written === piece.length;
     } catch {
       this.close();
+      return false;
     }
   }
 

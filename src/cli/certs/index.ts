@@ -1,0 +1,2 @@
+/** The cluster's own authority, for `ringkeep certs` and for those who start secure clusters. */
+export { initAuthority, issue, type Made, renew } from './authority.ts';

@@ -1,0 +1,43 @@
+/** The options that make a node or a router secure, and what the process does for its files then. */
+import { chmodSync, existsSync } from 'node:fs';
+import { type Command, Option } from 'commander';
+import type { SecurityOptions } from '../../wire/guard/index.ts';
+
+export interface SecurityFlags {
+  readonly certs?: string;
+  readonly tlsCa?: string;
+  readonly tlsCert?: string;
+  readonly tlsKey?: string;
+  readonly tlsMin?: '1.2' | '1.3';
+  readonly allowPlain?: boolean;
+  readonly auditLog?: string;
+}
+
+/** Adds the options. */
+export function withSecurity(command: Command): Command {
+  return command
+    .option('--certs <dir>', 'be secure, with the files that `ringkeep certs` has made')
+    .option('--tls-ca <file>', 'or with your own: the authority')
+    .option('--tls-cert <file>', "this process's certificate")
+    .option('--tls-key <file>', 'its key')
+    .addOption(
+      new Option('--tls-min <version>', 'earliest version of TLS; default: 1.3').choices(['1.2', '1.3']),
+    )
+    .option('--allow-plain', 'while switching to TLS: let anybody in without it too')
+    .option('--audit-log <file>', 'default: audit.jsonl in the data directory');
+}
+
+/** Returns what the flags say; undefined: nothing. From then on no other user of the machine gets at the files of this process. */
+export function secured(flags: SecurityFlags, directory: string | undefined): SecurityOptions | undefined {
+  const { certs, tlsCa: ca, tlsCert: cert, tlsKey: key, tlsMin, allowPlain, auditLog } = flags;
+  const options = { certs, ca, cert, key, tlsMin, allowPlain, auditLog };
+  if (Object.values(options).every((value) => value === undefined)) return undefined;
+  process.umask(0o077);
+  try {
+    if (directory !== undefined && existsSync(directory)) chmodSync(directory, 0o700);
+  } catch (error) {
+    // A volume that belongs to somebody else; what is made in it is this user's alone.
+    if ((error as NodeJS.ErrnoException).code !== 'EPERM') throw error;
+  }
+  return options;
+}

@@ -1,0 +1,204 @@
+/**
+ * What can be asked of the policy by `Admin.Access`, as JSON, and what is answered. An order is checked here for its form; whether it fits the
+ * policy is for changes.ts to say.
+ * INVARIANT: a refusal names the field, never what it held: that may be a password.
+ */
+import { RingkeepError } from '../errors.ts';
+import { KEY_BYTES_MAX, KEYSPACE_BYTES_MAX, PASSWORD_LENGTH } from '../limits.ts';
+import {
+  type Grant,
+  type Policy,
+  type Provider,
+  type Rate,
+  RIGHTS,
+  type Token,
+  type User,
+} from './policy.ts';
+import { type Explanation, OPERATION_RIGHTS, type OperationName } from './rights.ts';
+
+/** The fields of each order, beside `order`, its name. */
+interface Fields {
+  show: object;
+  whoami: object;
+  can: { user: string; operation: OperationName; keyspace: string; key: string };
+  login: { ttlMs: number };
+  logout: object;
+  addUser: { name: string; password: string | null; roles: readonly string[] };
+  removeUser: { name: string };
+  setPassword: { name: string; password: string | null };
+  grantRole: { name: string; role: string };
+  revokeRole: { name: string; role: string };
+  addRole: { name: string };
+  removeRole: { name: string };
+  allow: { role: string } & Grant;
+  disallow: { role: string } & Grant;
+  createToken: { user: string; ttlMs: number | null; note: string };
+  revokeToken: { id: string };
+  setProvider: Provider;
+  removeProvider: { name: string };
+  setRate: Rate;
+}
+
+export type OrderName = keyof Fields;
+export type Order<Name extends OrderName = OrderName> = {
+  [N in Name]: Readonly<{ order: N } & Fields[N]>;
+}[Name];
+
+/** The policy without its hashes. */
+export interface ShownPolicy extends Pick<Policy, 'roles' | 'providers' | 'rates'> {
+  readonly revision: number;
+  readonly users: readonly (Omit<User, 'password'> & { readonly hasPassword: boolean })[];
+  readonly tokens: readonly Omit<Token, 'hash'>[];
+}
+
+/** Who a caller is. */
+export interface Identity {
+  readonly user: string;
+  readonly by: 'certificate' | 'password' | 'token' | 'provider';
+  readonly roles: readonly string[];
+  /** Ms since 1970; null: never. */
+  readonly expiresAt: number | null;
+}
+
+/** A change that is stored. */
+export interface Changed {
+  readonly revision: number;
+  /** Nodes and routers that have not confirmed it: they go by the old policy until they are reached. */
+  readonly behind: readonly string[];
+  /** The one time that a new token is told. */
+  readonly token?: { readonly id: string; readonly secret: string; readonly expiresAt: number | null };
+}
+
+export type Answer<Name extends OrderName> = Name extends 'show'
+  ? ShownPolicy
+  : Name extends 'whoami'
+    ? Identity
+    : Name extends 'can'
+      ? Explanation
+      : Changed;
+
+/** None of them has a secret key that a verifier would hold too. */
+export const PROVIDER_ALGORITHMS: readonly string[] = [
+  ...['RS', 'PS', 'ES'].flatMap((family) => [256, 384, 512].map((bits) => family + bits)),
+  'EdDSA',
+];
+
+const DAY_MS = 24 * 3_600_000;
+const LIST_MAX = 256;
+
+/** What a field must be, in words, and whether a value is that. */
+type Form = readonly [what: string, holds: (value: unknown) => boolean];
+
+const matching = (what: string, pattern: RegExp): Form => [
+  what,
+  (value) => typeof value === 'string' && pattern.test(value),
+];
+const text = (least: number, most: number): Form => [
+  `a text of ${least} to ${most} bytes`,
+  (value) =>
+    typeof value === 'string' &&
+    !/\p{Cs}/u.test(value) &&
+    Buffer.byteLength(value) >= least &&
+    Buffer.byteLength(value) <= most,
+];
+const whole = (least: number, most: number): Form => [
+  `a whole number from ${least} to ${most}`,
+  (value) => Number.isInteger(value) && (value as number) >= least && (value as number) <= most,
+];
+const oneOf = (names: readonly string[]): Form => [
+  `one of ${names.join(', ')}`,
+  (value) => names.includes(value as string),
+];
+const orNull = ([what, holds]: Form): Form => [what, (value) => value === null || holds(value)];
+const list = ([what, holds]: Form, least: number): Form => [
+  `a list of ${least} to ${LIST_MAX}, each ${what}`,
+  (value) => Array.isArray(value) && value.length >= least && value.length <= LIST_MAX && value.every(holds),
+];
+
+const NAME = matching(
+  '1 to 64 letters, digits and . _ - @, the first a letter or digit',
+  /^[A-Za-z0-9][\w.@-]{0,63}$/,
+);
+const USER = matching(
+  `${NAME[0]}; or PROVIDER:NAME`,
+  /^[A-Za-z0-9][\w.@-]{0,63}(:[^\p{Cc}\p{Cs}]{1,255})?$/u,
+);
+const PASSWORD = orNull(text(PASSWORD_LENGTH.least, PASSWORD_LENGTH.most));
+const KEYSPACE = text(0, KEYSPACE_BYTES_MAX);
+const GRANT = {
+  role: NAME,
+  rights: list(oneOf(RIGHTS), 1),
+  keyspace: orNull(KEYSPACE),
+  prefix: text(0, KEY_BYTES_MAX),
+};
+const GROUP: Form = [
+  'a group with a role',
+  (value) => {
+    const { group, role, ...rest } = Object(value);
+    return text(1, 255)[1](group) && NAME[1](role) && Object.keys(rest).length === 0;
+  },
+];
+
+const FORMS: { readonly [N in OrderName]: Record<keyof Fields[N], Form> } = {
+  show: {},
+  whoami: {},
+  can: { user: USER, operation: oneOf(Object.keys(OPERATION_RIGHTS)), keyspace: KEYSPACE, key: GRANT.prefix },
+  login: { ttlMs: whole(1_000, 30 * DAY_MS) },
+  logout: {},
+  addUser: { name: USER, password: PASSWORD, roles: list(NAME, 0) },
+  removeUser: { name: USER },
+  setPassword: { name: NAME, password: PASSWORD },
+  grantRole: { name: USER, role: NAME },
+  revokeRole: { name: USER, role: NAME },
+  addRole: { name: NAME },
+  removeRole: { name: NAME },
+  allow: GRANT,
+  disallow: GRANT,
+  createToken: { user: USER, ttlMs: orNull(whole(1_000, 3_660 * DAY_MS)), note: text(0, 200) },
+  revokeToken: { id: matching('the 16 hexadecimal digits of a token', /^[0-9a-f]{16}$/) },
+  setProvider: {
+    name: NAME,
+    issuer: text(1, 1_024),
+    audience: text(1, 1_024),
+    jwksUrl: matching(
+      'an https:// URL without a user, or http:// on loopback',
+      /^(https:\/\/[\w.:[\]-]{1,260}|http:\/\/(localhost|127(\.\d{1,3}){3}|\[::1\])(:\d{1,5})?)(\/[!-~]{0,1024})?$/,
+    ),
+    algorithms: list(oneOf(PROVIDER_ALGORITHMS), 1),
+    clockSkewSeconds: whole(0, 600),
+    userClaim: text(1, 255),
+    groupsClaim: text(1, 255),
+    groups: list(GROUP, 0),
+  },
+  removeProvider: { name: NAME },
+  setRate: {
+    of: oneOf(['user', 'keyspace']),
+    name: text(0, 320),
+    requests: whole(0, 1e9),
+    bytes: whole(0, 2 ** 40),
+  },
+};
+
+export const ORDER_NAMES = Object.keys(FORMS) as OrderName[];
+const ORDER_LENGTH_MAX = 128 * 1024;
+
+/** Reads an order; it has exactly the fields of its kind. @throws RingkeepError INVALID_ARGUMENT */
+export function parseOrder(json: string): Order {
+  const refuse = (why: string): never => {
+    throw new RingkeepError('INVALID_ARGUMENT', why);
+  };
+  if (json.length > ORDER_LENGTH_MAX) refuse(`an order has at most ${ORDER_LENGTH_MAX} characters`);
+  let given: Record<string, unknown> = {};
+  try {
+    given = Object(JSON.parse(json));
+  } catch {
+    refuse('the order is not JSON');
+  }
+  const name = ORDER_NAMES.find((known) => known === given.order);
+  if (name === undefined) return refuse(`order must be one of ${ORDER_NAMES.join(', ')}`);
+  const forms = Object.entries<Form>(FORMS[name]);
+  for (const [field, [what, holds]] of forms) if (!holds(given[field])) refuse(`${field} must be ${what}`);
+  if (Object.keys(given).length > forms.length + 1)
+    refuse(`${name} has no fields but ${['order', ...Object.keys(FORMS[name])].join(', ')}`);
+  return given as Order;
+}

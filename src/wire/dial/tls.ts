@@ -1,0 +1,120 @@
+/**
+ * TLS at the end that dials: who a certificate says that its holder is, whether that is who was meant, and the words for a handshake that
+ * has failed.
+ * INVARIANT: nothing is written to a connection before the other side's certificate has been verified.
+ */
+import { isIP } from 'node:net';
+import {
+  type ConnectionOptions,
+  checkServerIdentity,
+  type PeerCertificate,
+  type SecureContextOptions,
+  type SecureVersion,
+} from 'node:tls';
+import type { CertificateRole } from '../../common/disk/certificate-files.ts';
+import { RingkeepError } from '../../common/errors.ts';
+import { parseAddress } from './address.ts';
+import type { Credentials } from './credentials.ts';
+
+/** Whom a certificate was made for. */
+export interface Holder {
+  readonly role: CertificateRole;
+  readonly name: string;
+}
+
+/** Who is meant to answer: one of these roles, and unless it is empty that name. */
+export interface Expected {
+  readonly roles: readonly CertificateRole[];
+  readonly name: string;
+}
+
+/** AES-128 first: it is the cheapest. Of TLS 1.2, only suites with forward secrecy and without CBC. */
+const CIPHERS =
+  'TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256:ECDHE+AESGCM:ECDHE+CHACHA20';
+
+/** Returns the versions and ciphers that both ends allow. */
+export function protocolOptions(minVersion: SecureVersion = 'TLSv1.3'): SecureContextOptions {
+  return { minVersion, ciphers: CIPHERS };
+}
+
+/** Returns who a subject names; null: nobody of Ringkeep's, or more than one. */
+export function holderOf({ subject }: Pick<PeerCertificate, 'subject'>): Holder | null {
+  const roles = [subject?.OU ?? []]
+    .flat()
+    .flatMap((unit) => /^ringkeep-(node|router|user|etcd)$/.exec(unit)?.[1] ?? []);
+  const name = subject?.CN;
+  return roles.length === 1 && typeof name === 'string' ? { role: roles[0] as CertificateRole, name } : null;
+}
+
+const OF_ANOTHER_AUTHORITY =
+  /UNABLE_TO_(GET_ISSUER|VERIFY_LEAF)|SELF_SIGNED|CERT_SIGNATURE_FAILURE|CERT_UNTRUSTED/;
+
+/** Says what is wrong with a certificate that OpenSSL has refused with `code`; undefined: the code is not about a certificate. */
+export function certificateTrouble(code: string): string | undefined {
+  if (code === 'CERT_HAS_EXPIRED') return 'has run out';
+  if (code === 'CERT_NOT_YET_VALID') return 'is not valid yet: compare the clocks';
+  if (code === 'INVALID_PURPOSE') return 'was made for another purpose';
+  return OF_ANOTHER_AUTHORITY.test(code) ? 'is of another authority' : undefined;
+}
+
+/** Nodes and routers know each other by role and name, wherever they meet; clients go by the host as well. */
+function refusalOf(
+  address: string,
+  certificate: PeerCertificate,
+  { isMember, servername }: Credentials,
+  { roles, name }: Expected,
+): RingkeepError | undefined {
+  const holder = holderOf(certificate);
+  const host = servername ?? parseAddress(address).host;
+  if (!isMember && checkServerIdentity(host, certificate) !== undefined) {
+    const text = `the certificate at ${address} is not for ${host}, but for ${certificate.subjectaltname ?? 'no host'}`;
+    return new RingkeepError('TLS_FAILED', text);
+  }
+  // A load balancer may show clients one of its own.
+  if (holder === null && !isMember) return undefined;
+  const shown = `the certificate at ${address} is that of ${holder === null ? 'no member' : `${holder.role} ${holder.name}`}`;
+  if (holder === null || !roles.includes(holder.role))
+    return new RingkeepError('TLS_FAILED', `${shown}, not of a ${roles.join(' or ')}`);
+  if (name !== '' && holder.name !== name) return new RingkeepError('WRONG_NODE', `${shown}, not of ${name}`);
+  return undefined;
+}
+
+/** Returns what `tls.connect` is given, beside the way there. */
+export function secureOptions(
+  address: string,
+  credentials: Credentials,
+  expected: Expected,
+): ConnectionOptions {
+  const servername = credentials.servername ?? parseAddress(address).host;
+  return {
+    secureContext: credentials.context(),
+    // Said, so that no variable of the environment switches it off.
+    rejectUnauthorized: true,
+    checkServerIdentity: (_, certificate) => refusalOf(address, certificate, credentials, expected),
+    ...(isIP(servername) === 0 && { servername }),
+  };
+}
+
+const NOT_TLS = /WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG|RECORD_LAYER_FAILURE/;
+
+/** Whether a connection has failed since the other side speaks no TLS. */
+export function metPlainText({ code, cause }: RingkeepError): boolean {
+  return code === 'TLS_FAILED' && NOT_TLS.test((cause as NodeJS.ErrnoException | undefined)?.code ?? '');
+}
+
+/** Returns what has ended a handshake; null: it was the network. */
+export function handshakeFailure(address: string, cause: NodeJS.ErrnoException): RingkeepError | null {
+  if (cause instanceof RingkeepError) return cause;
+  const { code = '' } = cause;
+  const failed = (text: string) => new RingkeepError('TLS_FAILED', text, 'not_applied', { cause });
+  const trouble = certificateTrouble(code);
+  if (trouble !== undefined) {
+    const hint = OF_ANOTHER_AUTHORITY.test(code) ? ": name the cluster's ca.crt" : '';
+    return failed(`the certificate at ${address} ${trouble}${hint}`);
+  }
+  if (NOT_TLS.test(code))
+    return failed(`${address} speaks plain text, not TLS: an open cluster's URL begins with ringkeep://`);
+  if (/PROTOCOL_VERSION|UNSUPPORTED_PROTOCOL/.test(code))
+    return failed(`${address} and this process have no version of TLS in common`);
+  return /^ERR_(SSL|TLS)_|CERT/.test(code) ? failed(`no TLS with ${address}: ${code}`) : null;
+}

@@ -1,0 +1,26 @@
+/** What a secure process tells Prometheus of its guard. */
+import { byLabel, expose, type Registry } from '../../common/metrics.ts';
+import type { ClusterGuard } from './guard.ts';
+
+/** Registers the metrics of a guard. */
+export function exposeSecurity(registry: Registry, guard: ClusterGuard): void {
+  expose(
+    registry,
+    'ringkeep_certificate_expiry_timestamp_seconds',
+    'When the certificate of this process, or its authority, runs out.',
+    () => guard.figures().expiresAt / 1_000,
+  );
+  expose(
+    registry,
+    'ringkeep_plain_connections',
+    'Open connections without TLS.',
+    () => guard.figures().plainConnections,
+  );
+  expose(
+    registry,
+    'ringkeep_refusals_total',
+    'Calls and requests that were refused for who made them, or for their rate.',
+    () => byLabel('code', guard.audit.refusals),
+    ['code'],
+  );
+}

@@ -1,0 +1,104 @@
+/**
+ * Passwords: their hashes by scrypt, and how a process checks them without being worn out by somebody who guesses.
+ * INVARIANT: one hash is computed at a time, off the event loop, and a host pays for each that was in vain.
+ * INVARIANT: a guess counts also where the right password is remembered, so remembering it is no faster way to guess.
+ * INVARIANT: a user who is not there takes as long, and gets the same answer, as a wrong password.
+ */
+import { createHmac, randomBytes, scrypt, timingSafeEqual } from 'node:crypto';
+import { RingkeepError } from '../../common/errors.ts';
+import { Bucket, keptIn } from './buckets.ts';
+
+/** One of the settings that OWASP's cheat sheet on password storage names; 32 MiB. */
+const COST = { N: 2 ** 15, r: 8, p: 3 };
+const HASH_BYTES = 32;
+const WAITING_MAX = 8;
+/** Wrong guesses at one user from one host, and hashes in vain for one host: at once, and per second. */
+const GUESSES = { burst: 5, perSecond: 0.2 };
+const HASHES = { burst: 10, perSecond: 0.2 };
+
+function derive(password: string, salt: Buffer, cost: typeof COST): Promise<Buffer> {
+  return new Promise((resolve, reject) =>
+    scrypt(
+      password.normalize('NFKC'),
+      salt,
+      HASH_BYTES,
+      { ...cost, maxmem: 256 * cost.N * cost.r },
+      (error, key) => (error === null ? resolve(key) : reject(error)),
+    ),
+  );
+}
+
+function written(salt: Buffer, key: Buffer): string {
+  return ['scrypt', COST.N, COST.r, COST.p, salt.toString('base64url'), key.toString('base64url')].join('$');
+}
+
+async function matches(password: string, hash: string): Promise<boolean> {
+  const [, N, r, p, salt, key] = hash.split('$');
+  const found = await derive(password, Buffer.from(salt!, 'base64url'), {
+    N: Number(N),
+    r: Number(r),
+    p: Number(p),
+  });
+  return timingSafeEqual(found, Buffer.from(key!, 'base64url'));
+}
+
+/** Checks the passwords that one process is shown. */
+export class Passwords {
+  readonly #secret = randomBytes(32);
+  readonly #nobody = written(randomBytes(16), randomBytes(HASH_BYTES));
+  /** By a keyed hash of user, password and stored hash: what is being checked, and what was right. */
+  readonly #checks = new Map<string, Promise<boolean>>();
+  readonly #guesses = new Map<string, Bucket>();
+  readonly #hashes = new Map<string, Bucket>();
+  #last: Promise<unknown> = Promise.resolve();
+  #waiting = 0;
+
+  /** Resolves with what is stored of a password. Rejects with RingkeepError OVERLOADED. */
+  async hash(password: string): Promise<string> {
+    const salt = randomBytes(16);
+    return written(salt, await this.#inTurn(() => derive(password, salt, COST)));
+  }
+
+  /** Resolves with whether a password is that of `hash`; null: nobody's. Rejects with RingkeepError RATE_LIMITED, OVERLOADED. */
+  async check(host: string, user: string, password: string, hash: string | null): Promise<boolean> {
+    const now = performance.now();
+    const guesses = this.#budget(this.#guesses, `${host} ${user.slice(0, 64)}`, GUESSES, now);
+    const id = createHmac('sha256', this.#secret)
+      .update(JSON.stringify([user, password, hash]))
+      .digest('base64');
+    const known = this.#checks.get(id);
+    if (known !== undefined) return known;
+    guesses.take(1, now);
+    const hashes = this.#budget(this.#hashes, host, HASHES, now);
+    const check = this.#inTurn(() => matches(password, hash ?? this.#nobody));
+    hashes.take(1, now);
+    const isRight = await keptIn(this.#checks, id, () => check);
+    if (isRight) for (const bucket of [guesses, hashes]) bucket.take(-1, performance.now());
+    else this.#checks.delete(id);
+    return isRight;
+  }
+
+  /** Returns a bucket that has something left. @throws RingkeepError RATE_LIMITED */
+  #budget(all: Map<string, Bucket>, name: string, { burst, perSecond }: typeof GUESSES, now: number): Bucket {
+    const bucket = keptIn(all, name, () => new Bucket(perSecond, burst, now));
+    const retryAfterMs = Math.ceil(bucket.waitMs(1, now));
+    if (retryAfterMs === 0) return bucket;
+    throw new RingkeepError('RATE_LIMITED', 'too many wrong passwords from this host', 'not_applied', {
+      retryAfterMs,
+    });
+  }
+
+  /** @throws RingkeepError OVERLOADED */
+  #inTurn<T>(work: () => Promise<T>): Promise<T> {
+    if (this.#waiting >= WAITING_MAX)
+      throw new RingkeepError('OVERLOADED', 'many passwords wait to be checked', 'not_applied', {
+        retryAfterMs: 500,
+      });
+    this.#waiting += 1;
+    const result = this.#last.then(work).finally(() => {
+      this.#waiting -= 1;
+    });
+    this.#last = result.catch(() => {});
+    return result;
+  }
+}

@@ -1,0 +1,72 @@
+/**
+ * Which rights a request of the data path needs.
+ * INVARIANT: every operation that a request carries is looked at, not only the one that it names; one that is not known here is refused.
+ */
+import type { Right, Rights } from '../../common/access/index.ts';
+import type { BatchItem, Request } from '../protocol/index.ts';
+
+type Operation = Request['operation'];
+
+/** In words, for the manual. */
+export const REQUESTS: Readonly<Record<Operation, string>> = {
+  get: 'read',
+  gets: 'read, of each key',
+  scan: 'read, of the whole range by one grant',
+  watch: 'watch, of the whole range by one grant',
+  put: 'write; with a condition, read too',
+  delete: 'write; with a condition, read too',
+  increment: 'write; read too, unless it is `unread`',
+  touch: 'write and read',
+  batch: 'as each of its items; a check needs read',
+  salt: 'administer, of the key',
+};
+
+type Write = Partial<
+  Pick<Request, 'put' | 'delete' | 'increment' | 'touch' | 'condition'> & Pick<BatchItem, 'check'>
+>;
+
+/** What depends on the value that is there, or tells it, reads it. */
+function reads({ condition, increment, touch, check }: Write): boolean {
+  const isConditional = Boolean(condition) && condition!.kind !== 'CONDITION_NONE';
+  return isConditional || Boolean(touch ?? check) || (Boolean(increment) && !increment!.unread);
+}
+
+function missingOfWrite(rights: Rights, keyspace: string, key: Uint8Array, write: Write): Right | null {
+  if ((write.put ?? write.delete ?? write.increment ?? write.touch) && !rights.toKey('write', keyspace, key))
+    return 'write';
+  return reads(write) && !rights.toKey('read', keyspace, key) ? 'read' : null;
+}
+
+function missingOfRange(rights: Rights, { keyspace, scan, watch }: Request): Right | null {
+  const covered = (right: Right, range: NonNullable<typeof scan | typeof watch>) =>
+    range.allKeyspaces ? rights.toRange(right, null) : rights.toRange(right, keyspace, range.from, range.to);
+  if (watch && !covered('watch', watch)) return 'watch';
+  if (!scan) return null;
+  // That reads nothing, and names no range.
+  const closesView = scan.viewUse === 'VIEW_CLOSE' && Boolean(scan.view);
+  return (closesView ? rights.toSome('read', keyspace) : covered('read', scan)) ? null : 'read';
+}
+
+/** Returns a right that a request needs and the caller has not; null: it is allowed. */
+export function missingRight(rights: Rights, request: Request): Right | null {
+  const { operation, keyspace, key, gets, batch } = request;
+  // A request without any operation is the handler's to refuse.
+  if (operation !== undefined && !Object.hasOwn(REQUESTS, operation)) return 'administer';
+  if ((request.get ?? gets) && !rights.toKey('read', keyspace, key)) return 'read';
+  if (gets) for (const each of gets.keys) if (!rights.toKey('read', keyspace, each)) return 'read';
+  if (request.salt && !rights.toKey('administer', keyspace, key)) return 'administer';
+  if (batch) {
+    for (const item of batch.items) {
+      const missing = missingOfWrite(rights, keyspace, item.key, item);
+      if (missing !== null) return missing;
+      // The receipt of a batch tells every counter.
+      if (item.increment && !rights.toKey('read', keyspace, item.key)) return 'read';
+    }
+    if (!rights.toKey('write', keyspace, key) && !rights.toKey('read', keyspace, key)) return 'write';
+  }
+  if (request.scan ?? request.watch) {
+    const missing = missingOfRange(rights, request);
+    if (missing !== null) return missing;
+  }
+  return missingOfWrite(rights, keyspace, key, request);
+}

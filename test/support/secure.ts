@@ -1,0 +1,112 @@
+/** A secure cluster in the test's own process: a `Site` with an authority, and the ways that users reach it. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { onTestFinished } from 'vitest';
+import { initAuthority, issue } from '../../src/cli/certs/index.ts';
+import { credentialsOf } from '../../src/client/api/index.ts';
+import {
+  type AccessOptions,
+  type ConnectOptions,
+  connect,
+  type RingkeepClient,
+} from '../../src/client/index.ts';
+import type { Answer, Grant, Order, OrderName } from '../../src/common/access/index.ts';
+import { type CertificateRole, certificateFiles } from '../../src/common/disk/certificate-files.ts';
+import type { RouterOptions } from '../../src/router/index.ts';
+import { connectorWith } from '../../src/wire/dial/index.ts';
+import type { Connector } from '../../src/wire/protocol/index.ts';
+import { CLIENT, Site, soon } from './routers.ts';
+
+export const LOOPBACK = ['127.0.0.1', 'localhost'];
+export const HTTP = { httpListen: '127.0.0.1:0' };
+
+/** Returns the contents of a holder's files. */
+export function pemsOf(directory: string, role: CertificateRole, name: string) {
+  const { ca, cert, key } = certificateFiles(directory, role, name);
+  return { ca: readFileSync(ca, 'utf8'), cert: readFileSync(cert, 'utf8'), key: readFileSync(key, 'utf8') };
+}
+
+export class SecureSite extends Site {
+  readonly certs = join(this.directory, 'certs');
+
+  /** Makes the authority, and certificates for the first user, the routers r1 and r2 and the nodes n1 to n3. */
+  static async prepare(): Promise<SecureSite> {
+    const site = new SecureSite();
+    await initAuthority(site.certs);
+    await issue(site.certs, { role: 'user', name: 'admin' });
+    for (const name of ['r1', 'r2', 'n1', 'n2', 'n3'])
+      await issue(site.certs, { role: name.startsWith('r') ? 'router' : 'node', name, hosts: LOOPBACK });
+    return site;
+  }
+
+  /** Starts r1 and the nodes too, and waits until all partitions are led. */
+  static async start(options: Partial<RouterOptions> = {}): Promise<SecureSite> {
+    const site = await SecureSite.prepare();
+    const security = { certs: site.certs };
+    await site.router('r1', { security, ...HTTP, ...options });
+    await site.startNodes(['r1'], ['n1', 'n2', 'n3'], { security, ...HTTP });
+    await site.settled('r1');
+    return site;
+  }
+
+  get ca(): string {
+    return readFileSync(join(this.certs, 'ca.crt'), 'utf8');
+  }
+
+  /** The first administrator. */
+  get admin(): AccessOptions {
+    return { tls: pemsOf(this.certs, 'user', 'admin') };
+  }
+
+  override url(id: string): string {
+    return `ringkeeps://${this.address(id)}`;
+  }
+
+  override connector(access = this.admin): Connector {
+    return connectorWith(credentialsOf(undefined, { tls: { ca: this.ca }, ...access }));
+  }
+
+  override client(at: string, options: Partial<ConnectOptions> = this.admin): RingkeepClient {
+    const client = connect(this.url(at), { tls: { ca: this.ca }, ...options });
+    onTestFinished(() => client.destroy());
+    return client;
+  }
+
+  async order<Name extends OrderName>(
+    order: Order<Name> & { order: Name },
+    access = this.admin,
+    at = 'r1',
+  ): Promise<Answer<Name>> {
+    const { answer } = await this.connector(access).access(
+      this.address(at),
+      CLIENT,
+      JSON.stringify(order),
+      15_000,
+    );
+    return JSON.parse(answer);
+  }
+
+  /** Makes a user with a role of the same name, and resolves with a token of theirs once all processes that run know it. */
+  async user(name: string, ...grants: Grant[]): Promise<{ token: string }> {
+    await this.order({ order: 'addRole', name });
+    for (const grant of grants) await this.order({ order: 'allow', role: name, ...grant });
+    await this.order({ order: 'addUser', name, password: null, roles: [name] });
+    const { token } = await this.order({ order: 'createToken', user: name, ttlMs: null, note: '' });
+    return { token: token!.secret };
+  }
+
+  /** Returns the audit log of a process, as it is written. */
+  audit(id: string): string {
+    return readFileSync(join(this.directory, id, 'audit.jsonl'), 'utf8');
+  }
+
+  /** Waits until the audit log of a process has such a line. */
+  audited(id: string, holds: (line: Record<string, unknown>) => boolean): Promise<Record<string, unknown>> {
+    return soon(() => {
+      const lines = this.audit(id).trim().split('\n');
+      const found = lines.map((line) => JSON.parse(line)).find(holds);
+      if (found === undefined) throw new Error(`no such line among:\n${lines.join('\n')}`);
+      return found;
+    });
+  }
+}
