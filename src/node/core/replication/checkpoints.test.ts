@@ -1,9 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import type { StoreEffect } from '../state/store-queue.ts';
 import { Checkpoints } from './checkpoints.ts';
+import type { Replica } from './replica.ts';
 
-/** A node without replicas: its checkpoints are nothing but a sync and a cut. */
-function nodeWithWal(checkpointBytes: number) {
+/** Without replicas, its checkpoints are nothing but a sync and a cut. */
+function nodeWithWal(checkpointBytes: number, replicas: readonly object[] = []) {
   const cuts: number[] = [];
   let bytes = 0;
   const host = {
@@ -16,7 +17,7 @@ function nodeWithWal(checkpointBytes: number) {
   };
   const checkpoints = new Checkpoints(
     host as unknown as ConstructorParameters<typeof Checkpoints>[0],
-    new Map(),
+    new Map((replicas as Replica[]).entries()),
   );
   return {
     cuts,
@@ -38,6 +39,17 @@ describe('checkpoints', () => {
     expect(node.cuts).toEqual([]);
     for (const bytes of [20_010, 20_020, 20_020]) node.grow(bytes, 1_000);
     expect(node.cuts).toEqual([20_010]);
+  });
+
+  it('come once more when a replay has ended that the last one has missed', () => {
+    const machine = { checkpoint() {}, decidedIndex: 1, checkpointIndex: 1, dedup: { requests: 0, size: 0 } };
+    const replica = { usable: true, isReplaying: true, machine };
+    const node = nodeWithWal(64_000, [replica]);
+    for (const bytes of [100_000, 100_001, 100_002, 100_003]) node.grow(bytes, 1_000);
+    expect(node.cuts).toEqual([100_000]);
+    replica.isReplaying = false;
+    for (const bytes of [100_004, 100_005, 100_006]) node.grow(bytes, 1_000);
+    expect(node.cuts).toEqual([100_000, 100_004]);
   });
 
   it('come after the stated growth since what the last one left, however much it dropped', () => {

@@ -41,6 +41,8 @@ export class Checkpoints {
   #handed: Map<number, Handed> | null = null;
   /** Partitions whose turn is still to come. */
   #toHand: number[] = [];
+  /** The last one has come before the end of a replay, which fills the store though the WAL does not grow. */
+  #hasMissedReplay = false;
 
   constructor(host: CheckpointHost, replicas: ReadonlyMap<number, Replica>) {
     this.#replicas = replicas;
@@ -63,14 +65,20 @@ export class Checkpoints {
     if (this.#bytesAtLast !== null) this.#bytesAtLast = 0;
   }
 
-  /** Writes have paused or ended: a checkpoint saves the next start from replaying what the WAL has grown by, if that is much. */
+  /**
+   * Writes have paused or ended: a checkpoint saves the next start from replaying what the WAL has grown by, if that is much, and what this
+   * start has replayed.
+   */
   beginEarly(): void {
+    if (this.isUnderWay) return;
     const grown = this.#bytes - (this.#bytesAtLast ?? 0);
-    if (!this.isUnderWay && grown >= this.#host.options.checkpointBytes * EARLY_PART) this.#begin();
+    const hasReplayed = this.#hasMissedReplay && ![...this.#replicas.values()].some((one) => one.isReplaying);
+    if (hasReplayed || grown >= this.#host.options.checkpointBytes * EARLY_PART) this.#begin();
   }
 
   #begin(): Map<number, Handed> {
     this.#toHand = [...this.#replicas.keys()];
+    this.#hasMissedReplay = false;
     this.#handed = new Map();
     return this.#handed;
   }
@@ -105,6 +113,7 @@ export class Checkpoints {
       const replica = this.#replicas.get(partition);
       if (replica === undefined || !replica.usable) continue;
       const { machine } = replica;
+      this.#hasMissedReplay ||= replica.isReplaying;
       machine.checkpoint(this.#firstIndex(partition));
       handed.set(partition, { machine, index: machine.decidedIndex });
       requests += machine.dedup.requests + machine.dedup.size;

@@ -80,12 +80,14 @@ describe('a replica among others', () => {
     for (const { core, replica } of bench.nodes) {
       expect(replica.log.weightBetween(0, 101)).toBeGreaterThan(100 * MIB);
       expect(core.applyBehind).toBe(false);
+      expect(replica.isReplaying).toBe(true);
     }
     bench.lead('b', 2);
     expect(bench.node('b').replica.log.lastIndex).toBe(102);
     bench.advance(1_000);
     expect(bench.node('b').driver.leadership?.leader.serving).toBe(true);
     expect(bench.nodes.map(({ replica }) => replica.machine.appliedIndex)).toEqual([102, 102, 102]);
+    expect(bench.nodes.filter(({ replica }) => replica.isReplaying)).toEqual([]);
   });
 
   it('offers a snapshot again to one that has given it up after all of it was sent', () => {

@@ -195,6 +195,11 @@ export class Replica {
     else this.machine.flushIfLarge();
   }
 
+  /** Entries that the start has found in the log are still to be decided. */
+  get isReplaying(): boolean {
+    return this.usable && this.machine.decidedIndex < Math.min(this.#recoveredIndex, this.log.lastIndex);
+  }
+
   /** What a crash has left to be decided again goes in steps: all at once, it keeps heartbeats back until the node counts as dead. */
   #replayLimit(limit: number): number {
     const last = Math.min(limit, this.#recoveredIndex);
