@@ -152,6 +152,25 @@ describe('an order', () => {
   });
 });
 
+describe('the progress of a plan', () => {
+  it('never goes back, nor changes its size, while leaders are handed over', async () => {
+    const lab = new Lab(['n1', 'n2', 'n3']);
+    lab.sizes.bytes = 1_000;
+    lab.cluster.join('n4');
+    const replies = [await lab.until('a plan', ({ state }) => state === 'running')];
+    const { moves } = lab.controller;
+    lab.cluster.until('the end', () => {
+      replies.push(moves.take(lab.cluster.now, { ...NONE, order: 'MOVES_TELL' }, lab.sizes).reply());
+      return replies.at(-1)!.state === 'done';
+    });
+    const done = replies.map((reply) => reply.moves.filter(({ state }) => state === 'done').length);
+    expect(done).toEqual(done.toSorted((a, b) => a - b));
+    expect(new Set(replies.flatMap((reply) => reply.moves.map(({ bytes }) => bytes)))).toEqual(
+      new Set([1_000]),
+    );
+  });
+});
+
 describe('the explanation of a partition', () => {
   it('names the learner and what becomes of the voter whose place it takes, and what the move waits for', async () => {
     const lab = new Lab(['n1', 'n2', 'n3']);

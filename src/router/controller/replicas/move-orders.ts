@@ -200,8 +200,10 @@ export class MoveOrders {
   }
 
   #shown({ partition, from, to, state, reason }: MoveStatus, sizes: TransferSizes): Move {
-    const sender = this.#context.partitions.get(partition)?.record?.leader?.node ?? '';
-    const bytes = to === null || sender === '' ? 0 : sizes.bytesOf(partition, sender);
+    const { leader, voters = [] } = this.#context.partitions.get(partition)?.record ?? {};
+    const sender = leader?.node ?? '';
+    // Not the leader's alone: there is none during a hand-over, and a new voter has yet to look at its copy.
+    const bytes = to === null ? 0 : Math.max(0, ...voters.map(({ node }) => sizes.bytesOf(partition, node)));
     // Rows are larger than the tables that they come from, which are compressed.
     const copied = state === 'done' ? bytes : Math.min(bytes, this.#transfers.of({ partition, from, to }));
     return { partition, from: from ?? '', to: to ?? '', state, reason, bytes, copied, sender };

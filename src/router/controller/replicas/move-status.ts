@@ -29,7 +29,9 @@ export function planStatus(context: Context, now: number): PlanStatus {
   if (record === null) return { state: 'none', reason: '', moves: [], stuck };
   const moves = record.moves.map((move): MoveStatus => {
     const held = context.partitions.get(move.partition)?.record;
-    if (record.state === 'done' || (held && isDone(held, move)))
+    // A later change of the leader alone undoes no move.
+    const established = held?.previousVoters.length === 0;
+    if (record.state === 'done' || (held && isDone({ ...held, established }, move)))
       return { ...move, state: 'done', reason: '' };
     const reason = record.state === 'running' ? (waiting.get(move) ?? '') : 'the plan was aborted';
     return { ...move, state: reason === '' ? 'active' : 'waiting', reason };
