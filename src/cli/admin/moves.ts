@@ -24,6 +24,7 @@ import {
   endText,
   movesLines,
   planText,
+  progressBar,
   progressText,
   type ShownMoves,
   settingsText,
@@ -92,7 +93,7 @@ function noteWaiting(shown: ShownMoves, told: Set<string>): void {
 /** Follows the moves until they have come to an end. Rejects with RingkeepError. */
 async function follow(flags: ClusterOptions, first: MovesReply): Promise<ShownMoves> {
   let shown = showMoves(first);
-  const hide = showLine(() => progressText(shown));
+  const hide = showLine(() => progressBar(shown));
   const told = new Set<string>();
   try {
     let heardAt = performance.now();

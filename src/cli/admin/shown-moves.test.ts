@@ -7,6 +7,7 @@ import {
   movesLines,
   openMoveText,
   planText,
+  progressBar,
   progressText,
   showMoves,
 } from './shown-moves.ts';
@@ -70,6 +71,18 @@ describe('what is shown of moves', () => {
       'Moves replicas (n4 has come): 1 of 4 done, 1 under way; 200.0 MiB of 640.0 MiB, 12.0 MiB/s, about 37 s left',
       '2 waiting: the disk of n4 is full',
     ]);
+  });
+
+  it('fits rate and time left into the 80 columns of a terminal', () => {
+    const moves = [move({ state: 'done', copied: 160 * MIB }), move({ state: 'active', copied: 80 * MIB })];
+    const bar = (what: Partial<MovesReply>) => progressBar(showMoves(reply(what)));
+    expect(bar({ moves, bytesPerSecond: 8 * MIB })).toBe(
+      '[##################......] 75 %  1 of 2 moves, 8.0 MiB/s, 10 s left',
+    );
+    const many = bar({ moves: Array(1_000).fill(moves).flat(), bytesPerSecond: 100 * MIB });
+    expect(many).toMatch(/ left$/);
+    expect(many.length).toBeLessThan(80);
+    expect(bar({ moves: moves.map((one) => ({ ...one, bytes: 0, copied: 0 })) })).toContain('] 50 %');
   });
 
   it('promises no end while it is being ended, and says nothing when nothing goes on', () => {

@@ -5,7 +5,7 @@
 import { formatBytes } from '../../common/format.ts';
 import { MOVE_SETTINGS, type MoveSettings } from '../../common/topology.ts';
 import type { Move, MovesReply, OverfullNode, StuckVoter } from '../../wire/protocol/index.ts';
-import { plural } from '../shared/index.ts';
+import { barText, plural } from '../shared/index.ts';
 
 /** Besides its bytes a move takes about so long: rounds between controller and replicas, s. */
 const MOVE_SECONDS = 1;
@@ -155,6 +155,15 @@ export function progressText(shown: ShownMoves): string {
   const rate = bytesPerSecond === 0 ? '' : `, ${formatBytes(bytesPerSecond)}/s`;
   const left = secondsLeft === null ? '' : `, about ${duration(secondsLeft)} left`;
   return `${what}: ${done} of ${total} done, ${active} under way${size}${rate}${left}`;
+}
+
+/** Returns the line that is redrawn while moves are waited for. It fits 80 columns, which `progressText` does not. */
+export function progressBar(shown: ShownMoves): string {
+  const { state, total, done, bytes, copied, bytesPerSecond, secondsLeft } = shown;
+  if (state !== 'running' || total === 0) return progressText(shown);
+  const rate = bytesPerSecond === 0 ? '' : `, ${formatBytes(bytesPerSecond)}/s`;
+  const left = secondsLeft === null ? '' : `, ${duration(secondsLeft)} left`;
+  return `${barText(bytes === 0 ? done / total : copied / bytes)}  ${done} of ${plural(total, 'move')}${rate}${left}`;
 }
 
 /** Returns the lines that `status` has of moves. */

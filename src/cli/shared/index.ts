@@ -20,5 +20,5 @@ export {
   table,
   write,
 } from './output.ts';
-export { showProgress, showsProgress } from './progress.ts';
+export { barText, showProgress, showsProgress } from './progress.ts';
 export { asError, invalid, plural, shellWord } from './wording.ts';

@@ -22,6 +22,13 @@ function timeText(seconds: number): string {
   return seconds < 6_000 ? `${Math.round(seconds / 60)} min` : `${(seconds / 3_600).toFixed(1)} h`;
 }
 
+/** Returns a bar with its percentage; a `part` above 1 counts as the whole. */
+export function barText(part: number): string {
+  const shown = Math.min(1, part);
+  const cells = Math.floor(shown * BAR_CELLS);
+  return `[${'#'.repeat(cells)}${'.'.repeat(BAR_CELLS - cells)}] ${Math.floor(shown * 100)} %`;
+}
+
 /** Returns the text of a progress line, `seconds` after the command has begun at `first`. */
 export function progressText(now: Progress, seconds: number, first: Progress): string {
   const { count, of, bytes, total } = now;
@@ -29,11 +36,8 @@ export function progressText(now: Progress, seconds: number, first: Progress): s
   const tail = `${count.toLocaleString('en')} ${of}, ${rate.toLocaleString('en')}/s`;
   if (total === null || total === 0) return bytes === undefined ? tail : `${formatBytes(bytes)}, ${tail}`;
   const done = bytes ?? count;
-  const part = Math.min(1, done / total);
-  const cells = Math.floor(part * BAR_CELLS);
-  const bar = `${'#'.repeat(cells)}${'.'.repeat(BAR_CELLS - cells)}`;
   const left = (seconds * (total - done)) / (done - (first.bytes ?? first.count));
-  return `[${bar}] ${Math.floor(part * 100)} %  ${tail}${left > 0 && Number.isFinite(left) ? `, ${timeText(left)} left` : ''}`;
+  return `${barText(done / total)}  ${tail}${left > 0 && Number.isFinite(left) ? `, ${timeText(left)} left` : ''}`;
 }
 
 /** Redraws the progress line from `progress` until the returned function is called. */
