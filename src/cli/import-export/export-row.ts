@@ -55,10 +55,14 @@ export function shown(row: Row): { readonly source: string; readonly isExact: bo
   return { source: toJson(row.value), isExact: false };
 }
 
+/** The head of the row before, with its checksum: most rows have the same, and its bytes take a tenth of a row's time to make. */
+let lastHead = { text: '', crc: 0 };
+
 /** `source`: V where it stands beside `bytes`, so that an edit of it is not passed over. */
 function crcOf({ key, value, codec, expiresAt }: Row, source: string): number {
-  const head = Buffer.from(`${codec} ${expiresAt} ${key.length} ${source.trim()}`);
-  return crc32c(value, crc32c(key, crc32c(head)));
+  const text = `${codec} ${expiresAt} ${key.length} ${source.trim()}`;
+  if (text !== lastHead.text) lastHead = { text, crc: crc32c(Buffer.from(text)) };
+  return crc32c(value, crc32c(key, lastHead.crc));
 }
 
 /** Returns a row as one line, without its end. */

@@ -3,6 +3,7 @@ import { gzipSync } from 'node:zlib';
 import fc from 'fast-check';
 import iconv from 'iconv-lite';
 import { describe, expect, it } from 'vitest';
+import { crc32c } from '../../common/crc32c.ts';
 import { rowLine } from './export-row.ts';
 import { beginReading, type ReadingOptions } from './formats.ts';
 
@@ -187,4 +188,19 @@ describe('a row of an export', () => {
     expect(await read(edited, { key: undefined })).toEqual([told(/remove "crc"/)]);
     expect(await read(edited.replace(/,"bytes.*/, '}}'), { key: undefined })).toEqual(['k=2']);
   });
+});
+
+it('gives a row of an export its own checksum, whichever row came before', () => {
+  const value = Buffer.from('1');
+  for (const [name, expiresAt] of [
+    ['a', 0],
+    ['b', 0],
+    ['cc', 0],
+    ['cc', 7],
+    ['a', 0],
+  ] as const) {
+    const line = rowLine({ key: Buffer.from(name), value, codec: 5, expiresAt, version: 1 });
+    const { crc, bytes } = JSON.parse(line).$ringkeep;
+    expect([crc, bytes]).toEqual([crc32c(Buffer.from(`5 ${expiresAt} ${name.length} ${name}1`)), undefined]);
+  }
 });
