@@ -96,7 +96,7 @@ const DIRECTIONS = {
 export const PURE = [
   '^src/(node/core|router/controller|wire/protocol)/',
   '^src/node/(wal|store)/contract\\.ts$',
-  '^src/router/(proxy/routing|seat/candidacy|store/topology-store)\\.ts$',
+  '^src/router/(proxy/routing|seat/candidacy|shell/hearing|store/topology-store)\\.ts$',
   '^src/cli/upgrade/(obstacles|plan)\\.ts$',
   '^src/client/engine/(retry-policy|dedup|cluster-view|routes)\\.ts$',
   '^src/common/(bytes|crc32c|damage|disk/disk|errors|format|hash|history|limits|native-hash|random|replica-choice|replica-id|text|topology|topology-cache)\\.ts$',

@@ -1,6 +1,6 @@
 /** When a router claims the seat, for how long it is sure of it, and when it gives it up. */
 import { describe, expect, it } from 'vitest';
-import { Candidacy, type SeatView } from './candidacy.ts';
+import { Candidacy, type SeatView, setbackOf } from './candidacy.ts';
 
 const HELD: SeatView = { askedAt: 0, leaseMs: 2_000, holder: 7, isOpen: true, hears: 3, othersHear: 3 };
 
@@ -53,6 +53,21 @@ describe('a candidacy', () => {
     expect(candidacy.term(20)).toBe(0);
   });
 
+  it('leaves the seat to others for a lease after three runs in a row have failed', () => {
+    const candidacy = new Candidacy();
+    const fail = (now: number): string => {
+      candidacy.failed(now, 2_000);
+      return look(candidacy, now);
+    };
+    expect([0, 10].map(fail)).toEqual(['hold', 'hold']);
+    candidacy.began();
+    expect([20, 30, 40].map(fail)).toEqual(['hold', 'hold', 'resign']);
+    expect([2_039, 2_040].map((now) => look(candidacy, now, { holder: 'nobody' }))).toEqual([
+      'wait',
+      'claim',
+    ]);
+  });
+
   it.each([
     [0, 0, 'claim'],
     [2, 3, 'claim'],
@@ -74,4 +89,17 @@ describe('a candidacy', () => {
     expect(steps).toEqual(['hold', 'hold', 'hold', 'hold', 'resign']);
     expect(candidacy.term(1_100)).toBe(0);
   });
+});
+
+it.each([
+  [{ storeId: 'a', revision: 7 }, null],
+  [
+    { storeId: 'a', revision: 6 },
+    { from: 7, to: 6 },
+  ],
+  [{ storeId: 'b', revision: 1 }, null],
+  [null, { from: 7, to: 0 }],
+])('sees in the head %o the setback %o', (head, setback) => {
+  const known = [{ storeId: 'a', revision: 5 }, null, { storeId: 'a', revision: 7 }];
+  expect(setbackOf(head, known)).toEqual(setback);
 });

@@ -28,7 +28,7 @@ import {
   openEtcdTopologyStore,
   type StoreMove,
 } from '../store/index.ts';
-import { Candidacy } from './candidacy.ts';
+import { Candidacy, setbackOf, timesOf } from './candidacy.ts';
 
 /** What it needs of its router. */
 export interface EtcdSeatOptions {
@@ -52,8 +52,6 @@ interface Listing extends RouterRecord {
 
 /** After a look that failed. */
 const RETRY_MS = 100;
-/** A router that has the seat and cannot read the store so many times leaves it to others. */
-const FAILED_RUNS_MAX = 3;
 /** For giving the lease up when the router stops: without that it runs out. */
 const REVOKE_MS = 500;
 
@@ -75,9 +73,6 @@ export class EtcdSeat {
   /** The term of the controller run, from when it is being opened; 0: there is none. */
   #term = 0;
   #runs = 0;
-  /** Runs in a row that could not begin, and until when the seat is left to others for that. */
-  #failedRuns = 0;
-  #unfitUntil = 0;
   #isMoving = false;
   #isLooking = false;
   #looksAgain = false;
@@ -121,9 +116,8 @@ export class EtcdSeat {
     client.close();
   }
 
-  /** A member that is cut off costs a third of the lease, which leaves time for another. */
   get #timeoutMs(): number {
-    return this.#leaseMs / 3;
+    return timesOf(this.#leaseMs).callMs;
   }
 
   async #lookNow(): Promise<void> {
@@ -131,7 +125,7 @@ export class EtcdSeat {
     if (this.#isLooking || this.#isStopped) return;
     this.#isLooking = true;
     clearTimeout(this.#timer);
-    let pauseMs = this.#leaseMs / 4;
+    let pauseMs = timesOf(this.#leaseMs).lookMs;
     try {
       await this.#look();
     } catch (error) {
@@ -174,7 +168,7 @@ export class EtcdSeat {
       askedAt,
       leaseMs: this.#leaseMs,
       holder: seat === undefined ? 'nobody' : seat.lease === this.#lease ? seat.createRevision : 'another',
-      isOpen: head?.move === undefined && performance.now() >= this.#unfitUntil,
+      isOpen: head?.move === undefined,
       hears: desk.hears(),
       othersHear: Math.max(0, ...others.map(({ hears }) => hears)),
     });
@@ -184,7 +178,7 @@ export class EtcdSeat {
     else if (this.#term === 0 && !this.#isMoving) void this.#beginRun(seat!.createRevision);
     if (head?.move !== undefined && head.storeId !== this.#options.movedStoreId())
       this.#note(this.#arriving());
-    else if (desk.shell !== null || (step !== 'hold' && performance.now() >= this.#unfitUntil))
+    else if (desk.shell !== null || (step !== 'hold' && this.#candidacy.isFit(performance.now())))
       this.#note(null);
     if (step === 'resign') return this.#resign();
     await this.#list(found);
@@ -212,16 +206,12 @@ export class EtcdSeat {
     this.#leaseMs = seconds * 1_000;
   }
 
-  /** etcd's own revision does not tell: after a restore, leases that run out raise it before anybody looks. */
   #checkHead(head: Head | null, known: readonly (Head | null | undefined)[]): void {
-    const revisions = known.map((each) =>
-      each && (head ?? each).storeId === each.storeId ? each.revision : 0,
-    );
-    const [from, to] = [Math.max(...revisions), head?.revision ?? 0];
+    const setback = setbackOf(head, known);
     this.#head = head;
-    if (to >= from) return;
+    if (setback === null) return;
     const action = 'what has changed since is fenced until a quorum of its voters has been heard';
-    this.#options.log.error('etcd_went_back', { from, to, action });
+    this.#options.log.error('etcd_went_back', { ...setback, action });
     this.#endRun('etcd has gone back');
     this.#store = null;
   }
@@ -283,11 +273,12 @@ export class EtcdSeat {
     this.#store = null;
     try {
       const onLost = (error: RingkeepError) => isPresent() && this.#endRun(describe(error));
-      const store = await openEtcdTopologyStore(client, { term, timeoutMs: this.#leaseMs / 2, onLost });
+      const timeoutMs = timesOf(this.#leaseMs).storeCallMs;
+      const store = await openEtcdTopologyStore(client, { term, timeoutMs, onLost });
       const state = await loadStore(store);
       if (!isPresent() || !this.#mayAct()) return;
       this.#store = store;
-      this.#failedRuns = 0;
+      this.#candidacy.began();
       this.#note(null);
       log.info('controller_started', { term, storeId: state.storeId });
       desk.open({ store, state, term, mayAct: () => isPresent() && this.#mayAct() });
@@ -296,7 +287,7 @@ export class EtcdSeat {
       if (!(error instanceof RingkeepError)) throw error;
       if (!isPresent()) return;
       this.#term = 0;
-      if (++this.#failedRuns % FAILED_RUNS_MAX === 0) this.#unfitUntil = performance.now() + this.#leaseMs;
+      this.#candidacy.failed(performance.now(), this.#leaseMs);
       this.#note(error);
     }
   }

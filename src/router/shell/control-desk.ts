@@ -5,12 +5,12 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { RingkeepError } from '../../common/errors.ts';
-import { FIRST_CONTACT_MS } from '../../common/limits.ts';
 import type { RouterRecord } from '../../common/topology.ts';
 import type { AttachSink, ControlHandler, ControlPush, Opening, Peer } from '../../wire/protocol/index.ts';
 import type { Controller } from '../controller/index.ts';
 import type { StoreState, TopologyStore } from '../store/index.ts';
 import { ControllerCounts, ControllerShell, type ControllerShellOptions } from './controller-shell.ts';
+import { Hearing } from './hearing.ts';
 
 /** What all its controller runs share. */
 export interface ControlDeskOptions
@@ -32,22 +32,14 @@ export interface Mandate {
   readonly mayAct: () => boolean;
 }
 
-/** A node counts as heard for so long. */
-const HEARD_MS = 1_500;
-/** After a takeover, nodes are given at least so long to come again; one that was heard of just before, the longer time. */
-const RETURN_MS = { least: 500, most: 1_500 };
-/** What is remembered of nodes that have gone is forgotten when there are more than these. */
-const NODES_MAX = 4_096;
-
 /** The service Control of a router. */
 export class ControlDesk implements ControlHandler {
   /** Of all its runs. */
   readonly counts = new ControllerCounts();
   readonly #options: ControlDeskOptions;
-  readonly #startedAt = performance.now();
   /** The streams that are kept, each with the address of its node. */
   readonly #kept = new Map<ControlPush, { readonly id: string; readonly address: string }>();
-  readonly #heardAt = new Map<string, number>();
+  readonly #hearing = new Hearing(performance.now());
   #routers: readonly RouterRecord[] = [];
   #run: { readonly shell: ControllerShell; readonly mandate: Mandate } | null = null;
 
@@ -69,8 +61,7 @@ export class ControlDesk implements ControlHandler {
 
   /** Returns how many nodes this router hears. */
   hears(): number {
-    const since = performance.now() - HEARD_MS;
-    return [...this.#heardAt.values()].filter((at) => at >= since).length;
+    return this.#hearing.count(performance.now());
   }
 
   /** Returns the nodes whose streams are kept. */
@@ -101,8 +92,7 @@ export class ControlDesk implements ControlHandler {
     const kept = [...this.#kept.keys()];
     this.#kept.clear();
     for (const push of kept) push.fail(new RingkeepError('UNAVAILABLE', 'this router is the controller now'));
-    // Who hears nobody may have been deaf itself.
-    shell.start(state, this.hears() === 0 ? undefined : (node) => this.#waitedMs(node));
+    shell.start(state, this.#hearing.waited(performance.now()));
   }
 
   /** Stands by again. Idempotent. */
@@ -110,13 +100,6 @@ export class ControlDesk implements ControlHandler {
     const run = this.#run;
     this.#run = null;
     run?.shell.stop();
-  }
-
-  #waitedMs(node: string): number {
-    const now = performance.now();
-    const heardAt = this.#heardAt.get(node);
-    const deadAt = heardAt === undefined ? this.#startedAt + FIRST_CONTACT_MS : heardAt + RETURN_MS.most;
-    return FIRST_CONTACT_MS - Math.max(RETURN_MS.least, deadAt - now);
   }
 
   /** @throws RingkeepError as `ControllerShell.onAttach` */
@@ -127,11 +110,10 @@ export class ControlDesk implements ControlHandler {
       this.#kept.set(push, { id, address: opening.register.address });
       push.send({ routers: this.#routers });
     }
-    if (this.#heardAt.size >= NODES_MAX) this.#heardAt.clear();
-    this.#heardAt.set(id, performance.now());
+    this.#hearing.hear(id, performance.now());
     return {
       onMessage: (message) => {
-        this.#heardAt.set(id, performance.now());
+        this.#hearing.hear(id, performance.now());
         sink?.onMessage(message);
       },
       onEnd: () => {

@@ -1,10 +1,10 @@
 /**
- * A simulated router's standing in etcd: the steps of src/router/seat/etcd-seat.ts and what src/router/shell/control-desk.ts remembers
- * of nodes, on virtual time. The production `Candidacy` decides. Moves of the topology to another store are not simulated.
+ * A simulated router's standing in etcd: the calls of src/router/seat/etcd-seat.ts in their order, on virtual time. Production decides:
+ * `candidacy.ts` and `hearing.ts`. Moves of the topology to another store are not simulated.
  * INVARIANT: a controller run ends with the certainty of its term, and where etcd has gone back in time. The next one loads anew.
  */
-import { FIRST_CONTACT_MS } from '../../../src/common/limits.ts';
-import { Candidacy } from '../../../src/router/seat/candidacy.ts';
+import { Candidacy, setbackOf, timesOf } from '../../../src/router/seat/candidacy.ts';
+import { Hearing } from '../../../src/router/shell/hearing.ts';
 import type { StoreState, TopologyStore } from '../../../src/router/store/topology-store.ts';
 import { call, expected, launch, type Task } from './etcd-caller.ts';
 import type { EtcdKeys, SeatKey } from './sim-etcd.ts';
@@ -28,12 +28,6 @@ export interface Desk {
   close(): void;
 }
 
-/** As in etcd-seat.ts. */
-const FAILED_RUNS_MAX = 3;
-/** As in control-desk.ts. */
-const HEARD_MS = 1_500;
-const RETURN_MS = { least: 500, most: 1_500 };
-
 export class SimSeat {
   /** The router that had the seat at the last look. */
   holder: string | null = null;
@@ -42,14 +36,13 @@ export class SimSeat {
   private readonly around: EtcdSurroundings;
   private readonly desk: Desk;
   private readonly candidacy = new Candidacy();
-  private readonly heardAt = new Map<string, number>();
+  private readonly hearing = new Hearing(0);
+  private readonly times: ReturnType<typeof timesOf>;
   private lease = 0;
   private head: EtcdKeys['head'] | null = null;
   /** From when a controller run is being opened; its store, from when it is open. */
   private run: { readonly seat: SeatKey; store: TermStore | null } | null = null;
   private lastTerm = 0;
-  private failedRuns = 0;
-  private unfitUntil = 0;
   private isLooking = false;
   private looksAgain = false;
   private cancelLook = (): void => {};
@@ -58,13 +51,14 @@ export class SimSeat {
     this.around = around;
     this.desk = desk;
     const { etcd, process } = around;
+    this.times = timesOf(etcd.leaseMs);
     etcd.watchers.set(process.id, () => process.enter(() => this.lookNow()));
     this.lookNow();
   }
 
   /** A node has said something on its control stream. */
   hear(node: string): void {
-    this.heardAt.set(node, this.around.process.now());
+    this.hearing.hear(node, this.around.process.now());
   }
 
   /** Gives the lease up, as the last thing that its process does. */
@@ -75,14 +69,7 @@ export class SimSeat {
   }
 
   private hears(): number {
-    const since = this.around.process.now() - HEARD_MS;
-    return [...this.heardAt.values()].filter((at) => at >= since).length;
-  }
-
-  private waitedMs(node: string): number {
-    const heardAt = this.heardAt.get(node);
-    const deadAt = heardAt === undefined ? FIRST_CONTACT_MS : heardAt + RETURN_MS.most;
-    return FIRST_CONTACT_MS - Math.max(RETURN_MS.least, deadAt - this.around.process.now());
+    return this.hearing.count(this.around.process.now());
   }
 
   private lookNow(): void {
@@ -95,7 +82,7 @@ export class SimSeat {
 
   private *lookAndPlan(): Task {
     const { etcd, process } = this.around;
-    let pauseMs = etcd.leaseMs / 4;
+    let pauseMs = this.times.lookMs;
     try {
       yield* this.look();
     } catch (error) {
@@ -115,17 +102,16 @@ export class SimSeat {
     const { lease } = this;
     const known = [this.head, this.run?.store?.head];
     this.isReading = true;
-    const { seat, listings, head } = yield* call(leaseMs / 3, () => etcd.keys);
+    const { seat, listings, head } = yield* call(this.times.callMs, () => etcd.keys);
     this.isReading = false;
-    if (known.some((each) => each?.storeId === head.storeId && each.revision > head.revision))
-      this.endRun('etcd has gone back');
+    if (setbackOf(head, known) !== null) this.endRun('etcd has gone back');
     this.head = head;
     this.holder = seat?.router ?? null;
     const step = this.candidacy.observe(process.now(), {
       askedAt,
       leaseMs,
       holder: seat === null ? 'nobody' : seat.lease === lease ? seat.term : 'another',
-      isOpen: process.now() >= this.unfitUntil,
+      isOpen: true,
       hears: this.hears(),
       othersHear: Math.max(0, ...[...listings].map(([other, hears]) => (other === lease ? 0 : hears))),
     });
@@ -135,9 +121,9 @@ export class SimSeat {
     else if (this.run === null) launch(etcd, process, this.beginRun(seat!));
     if (step === 'resign') return yield* this.resign();
     const hears = this.hears();
-    if (listings.get(lease) !== hears) yield* call(leaseMs / 3, () => etcd.list(lease, hears));
+    if (listings.get(lease) !== hears) yield* call(this.times.callMs, () => etcd.list(lease, hears));
     if (step !== 'claim') return;
-    yield* call(leaseMs / 3, () => etcd.claim(process.id, lease));
+    yield* call(this.times.callMs, () => etcd.claim(process.id, lease));
     this.looksAgain = true;
   }
 
@@ -145,18 +131,18 @@ export class SimSeat {
     const { etcd } = this.around;
     const { lease } = this;
     this.lease = 0;
-    yield* call(etcd.leaseMs / 3, () => etcd.revoke(lease));
+    yield* call(this.times.callMs, () => etcd.revoke(lease));
   }
 
   private *renew(): Task {
     const { etcd } = this.around;
     const { lease } = this;
-    if (lease !== 0 && (yield* call(etcd.leaseMs / 3, () => etcd.renew(lease), true))) return;
+    if (lease !== 0 && (yield* call(this.times.callMs, () => etcd.renew(lease), true))) return;
     this.candidacy.forget();
     this.endRun('its lease has run out');
     const next = etcd.newId();
     this.lease = next;
-    yield* call(etcd.leaseMs / 3, () => etcd.grant(next));
+    yield* call(this.times.callMs, () => etcd.grant(next));
   }
 
   private mayAct(): boolean {
@@ -176,21 +162,21 @@ export class SimSeat {
     };
     this.run = run;
     try {
-      const head = yield* call(etcd.leaseMs / 2, () => etcd.keys.head);
+      const head = yield* call(this.times.storeCallMs, () => etcd.keys.head);
       const store = new TermStore(this.around, seat, head, (why) => isPresent() && this.endRun(why));
       const state = yield* store.transact(() => etcd.topology.state());
       if (!mayAct()) return;
       run.store = store;
-      this.failedRuns = 0;
+      this.candidacy.began();
       this.note(seat.term === this.lastTerm ? 'begun again in its term' : 'begun', seat);
       this.lastTerm = seat.term;
-      const waited = this.hears() > 0 && { waitedMs: (node: string) => this.waitedMs(node) };
-      this.desk.open({ store, state, term: seat.term, mayAct, ...waited });
+      const waitedMs = this.hearing.waited(process.now());
+      this.desk.open({ store, state, term: seat.term, mayAct, ...(waitedMs && { waitedMs }) });
     } catch (error) {
       expected(error);
       if (!isPresent()) return;
       this.run = null;
-      if (++this.failedRuns % FAILED_RUNS_MAX === 0) this.unfitUntil = process.now() + etcd.leaseMs;
+      this.candidacy.failed(process.now(), etcd.leaseMs);
     }
   }
 
