@@ -56,7 +56,7 @@ export interface ChaosFlags {
 const PACE_MS = 12;
 
 /**
- * In zones this program also carries every byte of the clients, and of etcd. It takes one new connection for each turn of its loop,
+ * In zones this program also carries every byte of etcd, and often of the clients. It takes one new connection for each turn of its loop,
  * so the more clients have to dial at once, the shorter its turns have to be.
  */
 function zonesPaceMs(clients: number): number {
@@ -101,7 +101,7 @@ interface Offer<C extends ChaosCluster> {
 /** What faults there are, where they may be made, and where they are. */
 interface Stage<C extends ChaosCluster> {
   readonly offers: readonly Offer<C>[];
-  readonly prepare: (seed: number) => Promise<Target<C>>;
+  readonly prepare: (seed: number, drivers: readonly PossibleFault<C>[]) => Promise<Target<C>>;
   /** Faults where none are named. */
   readonly usual: readonly string[] | null;
   readonly leave: () => void;
@@ -152,7 +152,8 @@ async function ownStage(flags: ChaosFlags): Promise<Stage<ProcessCluster>> {
         : (driver.missing({ nodes: Array.from({ length: nodes }), replicationFactor, isZoned: etcd }) ?? '');
     return { ...driver, lack, driver: lack === '' ? driver : null };
   });
-  const prepare = (seed: number) => ownTarget({ ...size, seed, keep, etcd });
+  const prepare: Stage<ProcessCluster>['prepare'] = (seed, drivers) =>
+    ownTarget({ ...size, seed, keep, etcd, cutsClients: drivers.some(({ cutsClients }) => cutsClients) });
   return { offers, prepare, usual: null, leave: () => {} };
 }
 
@@ -202,7 +203,7 @@ async function inject<C extends ChaosCluster>(stage: Stage<C>, flags: ChaosFlags
       on: (event: ChaosEvent) =>
         void process.stderr.write(flags.json ? `${toJson(event)}\n` : `${eventLine(event)}\n`),
     };
-    return await runChaos(options, await stage.prepare(seed));
+    return await runChaos(options, await stage.prepare(seed, drivers));
   } finally {
     process.off('SIGINT', interrupted).off('SIGTERM', interrupted);
   }

@@ -35,6 +35,8 @@ export interface OwnOptions extends ClusterSize {
   readonly keep: boolean;
   /** In three zones, with two routers and etcd. */
   readonly etcd?: boolean;
+  /** There, a fault is to cut clients off. */
+  readonly cutsClients?: boolean;
 }
 
 class OwnTarget implements Target<ProcessCluster> {
@@ -77,7 +79,7 @@ class OwnTarget implements Target<ProcessCluster> {
 /** Prepares a cluster of the run's own, with a proxy in the place of every link. `end` of what it resolves with stops it. */
 export async function ownTarget(options: OwnOptions): Promise<Target<ProcessCluster>> {
   const { nodes, partitions, replicationFactor, seed } = options;
-  const { keep } = options;
+  const { keep, cutsClients = false } = options;
   const shape = {
     nodes,
     spares: SPARES,
@@ -88,7 +90,9 @@ export async function ownTarget(options: OwnOptions): Promise<Target<ProcessClus
     keep,
     nodeFlags: NODE_FLAGS,
   };
-  const cluster = await (options.etcd === true ? prepareZones(shape) : prepareProcesses(shape));
+  const cluster = await (options.etcd === true
+    ? prepareZones({ ...shape, cutsClients })
+    : prepareProcesses(shape));
   for (const process of [...cluster.processes, ...cluster.spares])
     process.surround(({ file, args, env }) => ({ file, args: ['--import', STALL_HOOK, ...args], env }));
   return new OwnTarget(cluster, options);

@@ -1,5 +1,5 @@
 /**
- * Puts a cluster without a single point of failure together, with a proxy in the place of every link:
+ * Puts a cluster without a single point of failure together, with a proxy in the place of every link that may be cut:
  *
  *     zone a: n1 e1 r1      zone b: n2 e2 r2      zone c: n3 e3      no zone: the clients
  *
@@ -24,7 +24,10 @@ const ROUTERS = 2;
 /** What of such a cluster may be chosen. It begins with one node in each zone, and each of them votes on every partition. */
 export type ZonedShape = Required<
   Pick<ClusterShape, 'spares' | 'partitions' | 'nodeFlags' | 'keep' | 'seed'>
->;
+> & {
+  /** Clients go through proxies too. That is most of this program's work, and slows them, so only where they are to be cut off. */
+  readonly cutsClients: boolean;
+};
 
 /** Where everybody listens. */
 interface Layout {
@@ -56,7 +59,11 @@ async function layOut(nodes: number): Promise<Layout> {
 }
 
 /** Opens all links; if one fails, none stays open. */
-async function connect(layout: Layout, directory: string, seed: number): Promise<ZoneParts> {
+async function connect(
+  layout: Layout,
+  directory: string,
+  { seed, cutsClients }: ZonedShape,
+): Promise<ZoneParts> {
   const { routers, nodes, members } = layout;
   const opened: { close(): void }[] = [];
   const open = async (endpoints: readonly Endpoint[], dials: readonly Way[]): Promise<Links> => {
@@ -67,7 +74,7 @@ async function connect(layout: Layout, directory: string, seed: number): Promise
     return links;
   };
   const servers = [...routers, ...nodes];
-  const ofClients = servers.map(({ name }) => ({ from: CLIENTS, to: name }));
+  const ofClients = cutsClients ? servers.map(({ name }) => ({ from: CLIENTS, to: name })) : [];
   const toEtcd = routers.flatMap((router) => members.map(({ name }) => ({ from: router.name, to: name })));
   const asPeers = members.map(({ name, peerAddress }) => ({ name, address: peerAddress }));
   const etcd = members.map((place) => new EtcdMember(place, members, directory));
@@ -86,7 +93,7 @@ async function connect(layout: Layout, directory: string, seed: number): Promise
       doors.push(await openDoor(member, etcd.toSpliced(at, 1), peers, port));
       opened.push(doors[at]!);
     }
-    return { etcd, zoneOf, inner, outer, peers, doors };
+    return { etcd, zoneOf, inner, outer, peers, doors, cutsClients };
   } catch (error) {
     for (const part of opened) part.close();
     throw error;
@@ -99,7 +106,7 @@ export async function prepareZones(shape: ZonedShape): Promise<ProcessCluster> {
   const size = ZONES.length;
   const layout = await layOut(size + shape.spares);
   const directory = await mkdtemp(join(tmpdir(), 'ringkeep-chaos-'));
-  const parts = await connect(layout, directory, shape.seed).catch(async (error: unknown) => {
+  const parts = await connect(layout, directory, shape).catch(async (error: unknown) => {
     await rm(directory, { recursive: true, force: true });
     throw error;
   });
@@ -108,7 +115,7 @@ export async function prepareZones(shape: ZonedShape): Promise<ProcessCluster> {
     const others = [...layout.routers, ...layout.nodes].filter((other) => other.name !== name);
     const process = new ClusterProcess(name, address, directory, [
       ...[role, ...HTTP, '--id', name, '--zone', zoneOf.get(name)!],
-      ...['--advertise-client', outer.address(CLIENTS, name)],
+      ...(shape.cutsClients ? ['--advertise-client', outer.address(CLIENTS, name)] : []),
       ...others.flatMap((other) => ['--peer', `${other.name}=${inner.address(name, other.name)}`]),
       ...flags,
     ]);

@@ -20,6 +20,8 @@ export interface ZoneParts {
   readonly outer: Links;
   readonly peers: Links;
   readonly doors: readonly Server[];
+  /** Whether `outer` has the links of clients. */
+  readonly cutsClients: boolean;
 }
 
 /** See the head of this file. */
@@ -37,14 +39,10 @@ export class Zones {
     return this.#parts.zoneOf.get(name)!;
   }
 
-  /** Where clients dial to reach a router or a node. */
-  clientAddress(name: string): string {
-    return this.#parts.outer.address(CLIENTS, name);
-  }
-
-  /** How many connections clients have to a router or a node. */
-  clientConnections(name: string): number {
-    return this.#parts.outer.proxy(CLIENTS, name).connections;
+  /** Where clients dial to reach a router or a node; undefined: at its own address. */
+  clientAddress(name: string): string | undefined {
+    const { outer, cutsClients } = this.#parts;
+    return cutsClients ? outer.address(CLIENTS, name) : undefined;
   }
 
   /** All flows into a zone and out of it, those of clients too. */

@@ -12,7 +12,7 @@ import {
 } from '../cluster/index.ts';
 import { nowUs } from '../workload/index.ts';
 import { type FaultDriver, pickSome } from './fault.ts';
-import { type Act, comes, confirm, type Scene, staged } from './scene.ts';
+import { type Act, comes, confirm, metricOf, type Scene, staged } from './scene.ts';
 import { silent } from './splits.ts';
 
 /** The bounds, ms. */
@@ -40,10 +40,10 @@ function demandService(scene: Scene, until?: number): void {
   );
 }
 
-function routerDies(scene: Scene, router: ClusterProcess): Act {
+async function routerDies(scene: Scene, router: ClusterProcess): Promise<Act> {
+  const carried = await metricOf(router, /^ringkeep_router_sessions\b/);
   const play = async (): Promise<string> => {
     const { pid } = router;
-    const carried = scene.zones.clientConnections(router.name);
     const from = nowUs();
     await router.kill('SIGKILL');
     demandService(scene);
@@ -159,10 +159,10 @@ async function zoneCut(scene: Scene, router: ClusterProcess, boundMs: number): P
 
 /** Every loss that has a bound. */
 export const LOSSES: readonly FaultDriver[] = [
-  staged({ kind: 'router-dies', text: 'SIGKILL to the router that is not the controller' }, async (scene) =>
+  staged({ kind: 'router-dies', text: 'SIGKILL to the router that is not the controller' }, (scene) =>
     routerDies(scene, scene.standby),
   ),
-  staged({ kind: 'controller-dies', text: 'SIGKILL to the router that is the controller' }, async (scene) =>
+  staged({ kind: 'controller-dies', text: 'SIGKILL to the router that is the controller' }, (scene) =>
     routerDies(scene, scene.controller),
   ),
   staged(
@@ -184,11 +184,16 @@ export const LOSSES: readonly FaultDriver[] = [
     {
       kind: 'zone-cut',
       text: 'a zone with a node, a router and a member of etcd is cut off, also from clients',
+      cutsClients: true,
     },
     (scene) => zoneCut(scene, scene.standby, ZONE_MS),
   ),
   staged(
-    { kind: 'zone-cut-controller', text: 'the zone with the controller and the leader of etcd is cut off' },
+    {
+      kind: 'zone-cut-controller',
+      text: 'the zone with the controller and the leader of etcd is cut off',
+      cutsClients: true,
+    },
     (scene) => zoneCut(scene, scene.controller, CONTROLLER_ZONE_MS),
   ),
 ];

@@ -105,6 +105,8 @@ export interface FaultDriver<C extends ChaosCluster = ProcessCluster, S = Size> 
   readonly group?: string;
   /** No other fault is on beside it: it has bounds that hold for it alone. */
   readonly alone?: boolean;
+  /** It cuts the links of clients, which have proxies only in a run with such a fault. */
+  readonly cutsClients?: boolean;
   /** It is a planned change: nothing may be lost by it, at any level. */
   readonly planned?: boolean;
   /** Why it is not possible with this machine or cluster; null: it is. */

@@ -52,6 +52,16 @@ export function confirm(holds: boolean, otherwise: string): asserts holds {
   if (!holds) throw new RingkeepError('NOT_READY', otherwise);
 }
 
+/** Resolves with the value of the one series of a process that `series` matches. Fails the fault if it tells none. */
+export async function metricOf({ name, http }: ClusterProcess, series: RegExp): Promise<number> {
+  const text = await fetch(`http://${http}/metrics`, { signal: AbortSignal.timeout(STEP_MS) })
+    .then((response) => response.text())
+    .catch(() => '');
+  const line = text.split('\n').find((each) => series.test(each));
+  confirm(line !== undefined, `${name} does not tell ${series.source}`);
+  return Number(line.split(' ').at(-1));
+}
+
 /** Waits until every node leads its share, and none is handing over: whichever is hit then, there is something to fail over. */
 export async function settle(cluster: ProcessCluster): Promise<void> {
   let last = { epochs: '', since: 0 };
@@ -169,7 +179,7 @@ export class Scene {
 
 /** Returns the driver of a fault. `cast` may arrange the cluster, and hits nothing yet. */
 export function staged(
-  about: Pick<FaultDriver, 'kind' | 'text'> & Partial<Pick<FaultDriver, 'missing'>>,
+  about: Pick<FaultDriver, 'kind' | 'text' | 'cutsClients'> & Partial<Pick<FaultDriver, 'missing'>>,
   cast: (scene: Scene) => Promise<Act>,
 ): FaultDriver {
   return {

@@ -9,7 +9,7 @@ import { type ClusterProcess, eventually, processOf, STEP_MS, whenIn, whenLed } 
 import { findProgram, missingPrograms, runProgram } from '../os/index.ts';
 import { nowUs } from '../workload/index.ts';
 import { type FaultDriver, linksOf, pick } from './fault.ts';
-import { type Act, comes, confirm, type Scene, settle, staged } from './scene.ts';
+import { type Act, comes, confirm, metricOf, type Scene, settle, staged } from './scene.ts';
 
 const LOOK_MS = 200;
 const PAUSE_MS = 30_000;
@@ -68,13 +68,8 @@ async function changeLeaders(scene: Scene, node: ClusterProcess): Promise<void> 
 }
 
 /** Resolves with how many writes of a router the topology store has taken. */
-async function writesOf({ name, http }: ClusterProcess): Promise<number> {
-  const text = await fetch(`http://${http}/metrics`, { signal: AbortSignal.timeout(STEP_MS) })
-    .then((response) => response.text())
-    .catch(() => '');
-  const count = /^ringkeep_router_controller_cas_total\{[^}]*"ok"[^}]*\} (\d+)$/m.exec(text)?.[1];
-  confirm(count !== undefined, `${name} does not tell how often it has written`);
-  return Number(count);
+function writesOf(router: ClusterProcess): Promise<number> {
+  return metricOf(router, /^ringkeep_router_controller_cas_total\{[^}]*"ok"/);
 }
 
 /** Resolves with how often each node has taken `router` for the controller. */
