@@ -127,6 +127,29 @@ describe.skipIf(lacksEtcd())('routers with etcd', () => {
     expect(await site.client('r2').get('key')).toBe('value');
   });
 
+  it('follow a new controller that they are told of, not the last one that etcd has listed to them', async () => {
+    const [site, topology] = [new Site(), etcd.freshUrl()];
+    const leader = await etcd.leader();
+    const only = etcd.members.find((member) => member !== leader)!;
+    await site.router('r1', { topology });
+    await soon(() => expect(site.logged('controller_started')).toHaveLength(1));
+    await site.router('r2', { topology: topology.replace(/\/\/[^/]+/, `//${only.address}`) });
+    await site.startNodes(['r2']);
+    expect(await site.settled('r2')).toBe('r1');
+    onTestFinished(() => etcd.revive());
+    await etcd.kill(only);
+    await soon(async () => expect((await site.status('r2')).storeTrouble).not.toBe(''));
+    await site.router('r3', { topology });
+    await site.kill('r1');
+    await soon(async () => expect(await site.settled('r3')).toBe('r3'));
+    const ids = async () => (await site.status('r3')).routers.map(({ id }) => id);
+    // Without a lease, the controller knows of r2 only as one that follows it.
+    await soon(async () => expect(await ids()).toEqual(['r2', 'r3']));
+    await soon(() =>
+      grpcConnector.setAck(site.address('r2'), CLIENT, { keyspace: '', ack: 'ACK_ALL' }, 3_000),
+    );
+  });
+
   it('notice a restored etcd, fence what it has forgotten, say who is missing, and go on', async () => {
     const { site } = await startSite();
     const restore = await etcd.backup();
