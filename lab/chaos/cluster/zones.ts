@@ -3,6 +3,7 @@
  * no zone. It is put together in zoned-cluster.ts.
  */
 import type { Server } from 'node:net';
+import { assert } from '#src/common/errors.ts';
 import type { EtcdMember } from './etcd.ts';
 import type { Flow } from './link-proxy.ts';
 import type { Links } from './links.ts';
@@ -47,7 +48,8 @@ export class Zones {
 
   /** All flows into a zone and out of it, those of clients too. */
   border(zone: string): Flow[] {
-    const { zoneOf, inner, outer, peers } = this.#parts;
+    const { zoneOf, inner, outer, peers, cutsClients } = this.#parts;
+    assert(cutsClients, 'a fault that cuts a zone off says that it cuts clients');
     const isIn = (name: string): boolean => zoneOf.get(name) === zone;
     return [inner, outer, peers].flatMap(({ all }) => all).filter(({ from, to }) => isIn(from) !== isIn(to));
   }
