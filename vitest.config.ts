@@ -1,6 +1,10 @@
-import { availableParallelism } from 'node:os';
+import { availableParallelism, tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';
 import { FROM_SOURCE } from './test/support/from-source.ts';
+
+// No test sees the contexts of whoever runs it.
+process.env.RINGKEEP_CONFIG = join(tmpdir(), `ringkeep-tests-${process.pid}`, 'config.json');
 
 const WITHOUT_PROCESSES = [
   '{src,lab,bench}/**/*.test.ts',

@@ -6,7 +6,6 @@ import { Argument, type Command } from 'commander';
 import { ackName } from '../../client/calls/index.ts';
 import type { Ack } from '../../client/index.ts';
 import { ACK_DEFAULTS, type AckDefaults, type AckLevel } from '../../common/topology.ts';
-import { grpcConnector } from '../../wire/dial/index.ts';
 import { makeHello } from '../../wire/protocol/index.ts';
 import {
   ACK_LEVELS,
@@ -41,8 +40,8 @@ export function showAcks(acks: AckDefaults | null | undefined): ShownAcks {
 
 async function change(flags: AckFlags, level: Ack | null): Promise<AckDefaults> {
   const wanted = { keyspace: flags.keyspace, ack: ackName(level) };
-  return atCluster(flags, (address, timeoutMs) =>
-    grpcConnector.setAck(address, makeHello({ role: 'client' }), wanted, timeoutMs),
+  return atCluster(flags, (address, timeoutMs, connector) =>
+    connector.setAck(address, makeHello({ role: 'client' }), wanted, timeoutMs),
   );
 }
 

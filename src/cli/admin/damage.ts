@@ -2,7 +2,6 @@
 import type { Command } from 'commander';
 import type { DamageReport } from '../../common/damage.ts';
 import { PARTITIONS_MAX } from '../../common/limits.ts';
-import { grpcConnector } from '../../wire/dial/index.ts';
 import { makeHello } from '../../wire/protocol/index.ts';
 import {
   answerByStatus,
@@ -15,6 +14,7 @@ import {
   note,
   plural,
   printResult,
+  resolveCluster,
   type SetStatus,
   withCluster,
 } from '../shared/index.ts';
@@ -40,7 +40,7 @@ const AFTERWARDS =
 async function ask(flags: DamageFlags): Promise<NodeDamage[]> {
   const { topology } = await clusterStatus(flags);
   const nodes = topology?.nodes.filter(({ membership }) => membership !== 'NODE_GONE') ?? [];
-  const reports = await askNodes(nodes, flags.timeout, damageIn);
+  const reports = await askNodes(nodes, flags.timeout, damageIn, resolveCluster(flags).connector);
   return nodes
     .map(({ id, clientAddress }) => ({ id, clientAddress, damage: reports.get(id) ?? null }))
     .sort((a, b) => a.id.localeCompare(b.id, 'en', { numeric: true }));
@@ -73,7 +73,12 @@ async function giveUp(nodes: readonly NodeDamage[], flags: DamageFlags): Promise
   for (const node of hit) {
     const partitions = [...new Set(lostOf(node).map(({ partition }) => partition))];
     ranges += (
-      await grpcConnector.giveUp(node.clientAddress, makeHello({ role: 'client' }), partitions, flags.timeout)
+      await resolveCluster(flags).connector.giveUp(
+        node.clientAddress,
+        makeHello({ role: 'client' }),
+        partitions,
+        flags.timeout,
+      )
     ).ranges;
   }
   const text = ranges === 0 ? 'There is nothing to give up.' : `Gave up ${plural(ranges, 'range')} of keys.`;

@@ -6,7 +6,6 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { type Command, InvalidArgumentError } from 'commander';
 import { RingkeepError } from '../../common/errors.ts';
 import { LOST_AFTER_S_MAX, MOVES_PER_NODE_MAX, REPLICATION_FACTOR_MAX } from '../../common/limits.ts';
-import { grpcConnector } from '../../wire/dial/index.ts';
 import { type MoveChange, type MovesCall, type MovesReply, makeHello } from '../../wire/protocol/index.ts';
 import {
   atCluster,
@@ -43,8 +42,8 @@ const TRANSIENT = new Set(['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'NOT_READY', 'SHU
 /** Asks the cluster. Rejects with RingkeepError, VERSION_MISMATCH if its router is from before moves. */
 export async function askMoves(flags: ClusterOptions, call: MovesCall): Promise<MovesReply> {
   try {
-    return await atCluster(flags, (address, timeoutMs) =>
-      grpcConnector.moves(address, makeHello({ role: 'client' }), call, timeoutMs),
+    return await atCluster(flags, (address, timeoutMs, connector) =>
+      connector.moves(address, makeHello({ role: 'client' }), call, timeoutMs),
     );
   } catch (cause) {
     if (!(cause instanceof RingkeepError) || cause.code !== 'VERSION_MISMATCH') throw cause;

@@ -9,7 +9,6 @@ import type { Command } from 'commander';
 import { RingkeepError } from '../../common/errors.ts';
 import { formatBytes } from '../../common/format.ts';
 import { quorumSize, type Replica } from '../../common/topology.ts';
-import { grpcConnector } from '../../wire/dial/index.ts';
 import {
   badReplicas,
   makeHello,
@@ -20,6 +19,7 @@ import {
   withRepair,
 } from '../../wire/protocol/index.ts';
 import {
+  type AccessFlags,
   answerByStatus,
   atCluster,
   type ClusterOptions,
@@ -29,6 +29,7 @@ import {
   plural,
   printResult,
   REACH_MS,
+  resolveCluster,
   type SetStatus,
   showError,
   showLine,
@@ -41,8 +42,7 @@ const POLL_MS = 250;
 const GONE_MS = 30_000;
 const TIMEOUT_MS_MAX = 31 * 24 * 3_600_000;
 
-interface ScrubFlags {
-  readonly url: string;
+interface ScrubFlags extends AccessFlags {
   readonly json: boolean;
   readonly partition: readonly number[];
   readonly timeout?: number;
@@ -163,7 +163,7 @@ class ScrubProgress {
 
   async begin(partitions: readonly number[]): Promise<void> {
     await atCluster(this.#options, async (address, timeoutMs) => {
-      const reply = await call(address, { run: 0, partitions }, timeoutMs);
+      const reply = await call(this.#options, address, { run: 0, partitions }, timeoutMs);
       this.#at = { address, run: reply.run };
       this.#take(reply);
     });
@@ -174,7 +174,7 @@ class ScrubProgress {
     const at = this.#at;
     if (at === null) return this.#again();
     try {
-      const reply = await call(at.address, { run: at.run, partitions: [] }, REACH_MS);
+      const reply = await call(this.#options, at.address, { run: at.run, partitions: [] }, REACH_MS);
       this.#take(reply);
       // Of what was found before the router was restarted it knows nothing.
       if (reply.partitions.length < this.#found.size) await this.#refresh();
@@ -201,8 +201,13 @@ class ScrubProgress {
   }
 }
 
-function call(address: string, order: ScrubOrder, timeoutMs: number): Promise<ScrubReply> {
-  return grpcConnector.scrub(address, makeHello({ role: 'client' }), order, timeoutMs);
+function call(
+  options: ClusterOptions,
+  address: string,
+  order: ScrubOrder,
+  timeoutMs: number,
+): Promise<ScrubReply> {
+  return resolveCluster(options).connector.scrub(address, makeHello({ role: 'client' }), order, timeoutMs);
 }
 
 function progressText({ counts, bytes, bad, repaired, partitions }: ShownScrubs): string {

@@ -4,7 +4,7 @@
  */
 import { type RouterRecord, usesEtcd } from '../../common/topology.ts';
 import type { RouterFigures } from '../../router/index.ts';
-import type { StatusReply } from '../../wire/protocol/index.ts';
+import type { Connector, StatusReply } from '../../wire/protocol/index.ts';
 import { figuresIn, statusAt, table } from '../shared/index.ts';
 
 /** A router that is asked waits a second for a controller that hangs. */
@@ -78,10 +78,16 @@ export function routersIn(status: StatusReply, askedAt = ''): ShownRouter[] {
 }
 
 /** Returns the routers, each with its own word if it answers in time. Never rejects. */
-export function askRouters(routers: readonly ShownRouter[], timeoutMs: number): Promise<ShownRouter[]> {
+export function askRouters(
+  routers: readonly ShownRouter[],
+  timeoutMs: number,
+  connector?: Connector,
+): Promise<ShownRouter[]> {
   const ask = async (router: ShownRouter): Promise<ShownRouter> => {
     if (router.answers || router.clientAddress === '') return router;
-    const status = await statusAt(router.clientAddress, Math.min(timeoutMs, ROUTER_MS)).catch(() => null);
+    const status = await statusAt(router.clientAddress, Math.min(timeoutMs, ROUTER_MS), connector).catch(
+      () => null,
+    );
     if (status === null || !isOfRouter(status)) return router;
     const { id = router.id } = figuresIn<RouterFigures>(status);
     // One whose name was not known goes by its address until now. Else another router may have taken its place.

@@ -2,7 +2,6 @@
 import type { SaltedKeyFigures } from '../../client/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { keyJson, textOf } from '../../common/text.ts';
-import { grpcConnector } from '../../wire/dial/index.ts';
 import { hotFigures, makeHello } from '../../wire/protocol/index.ts';
 import { atCluster, type ClusterOptions, table } from '../shared/index.ts';
 
@@ -39,7 +38,7 @@ export function showSalts(salts: readonly SaltedKeyFigures[]): ShownSalt[] {
 export async function askSalts(flags: ClusterOptions): Promise<readonly SaltedKeyFigures[]> {
   try {
     const hello = makeHello({ role: 'client' });
-    const reply = await atCluster(flags, (address, ms) => grpcConnector.hot(address, hello, 1, ms));
+    const reply = await atCluster(flags, (address, ms, connector) => connector.hot(address, hello, 1, ms));
     return hotFigures(reply).salts;
   } catch (error) {
     if (!(error instanceof RingkeepError)) throw error;

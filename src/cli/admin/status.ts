@@ -11,14 +11,16 @@ import { SLOW_BATCH_MS } from '../../common/limits.ts';
 import type { NodeRecord, PartitionRecord } from '../../common/topology.ts';
 import type { StorageFigures } from '../../node/store/index.ts';
 import type { RouterFigures } from '../../router/index.ts';
-import type { StatusReply } from '../../wire/protocol/index.ts';
+import type { Connector, StatusReply } from '../../wire/protocol/index.ts';
 import {
+  atAddress,
   atCluster,
   type ClusterOptions,
   count,
   figuresIn,
   print,
   printJson,
+  resolveCluster,
   statusAt,
   table,
   withCluster,
@@ -144,11 +146,12 @@ export async function askNodes<T>(
   nodes: readonly Pick<NodeRecord, 'id' | 'clientAddress' | 'alive'>[],
   timeoutMs: number,
   takes: (status: StatusReply) => T | null,
+  connector?: Connector,
 ): Promise<ReadonlyMap<string, T>> {
   const answers = new Map<string, T>();
   const ask = async ({ id, clientAddress }: Pick<NodeRecord, 'id' | 'clientAddress'>): Promise<void> => {
     try {
-      const answer = takes(await statusAt(clientAddress, timeoutMs));
+      const answer = takes(await statusAt(clientAddress, timeoutMs, connector));
       if (answer !== null) answers.set(id, answer);
     } catch {
       // The router knows the rest; what only the node can tell is shown as not known.
@@ -159,8 +162,12 @@ export async function askNodes<T>(
 }
 
 /** The same for the figures of their storage. */
-export function askStorage(nodes: Parameters<typeof askNodes>[0], timeoutMs: number): Promise<StorageByNode> {
-  return askNodes(nodes, Math.min(timeoutMs, NODE_MS), storageIn);
+export function askStorage(
+  nodes: Parameters<typeof askNodes>[0],
+  timeoutMs: number,
+  connector?: Connector,
+): Promise<StorageByNode> {
+  return askNodes(nodes, Math.min(timeoutMs, NODE_MS), storageIn, connector);
 }
 
 function showNodes(status: StatusReply, words: NodeWords): ShownNode[] {
@@ -344,14 +351,18 @@ export function statusText(status: ShownStatus, withPartitions: boolean): string
 }
 
 async function tellStatus(asked: StatusFlags): Promise<void> {
-  const [address, reply] = await atCluster(asked, async (at, ms) => [at, await statusAt(at, ms)] as const);
+  const { connector } = resolveCluster(asked);
+  const [address, reply] = await atCluster(
+    asked,
+    async (at, ms) => [at, await statusAt(at, ms, connector)] as const,
+  );
   // Addresses before this one have had their time.
-  const flags = { ...asked, url: `ringkeep://${address}` };
+  const flags = atAddress(asked, address);
   const isHeadless = lacksController(reply);
   const records = (reply.topology?.nodes ?? []).map((node) => ({ ...node, alive: node.alive || isHeadless }));
   const [words, routers] = await Promise.all([
-    askNodes(records, Math.min(flags.timeout, NODE_MS), (word) => word),
-    askRouters(routersIn(reply, address), flags.timeout),
+    askNodes(records, Math.min(flags.timeout, NODE_MS), (word) => word, connector),
+    askRouters(routersIn(reply, address), flags.timeout, connector),
   ]);
   const status = showStatus(reply, { nodes: words, routers });
   const nodes = status.nodes.map((node) => {

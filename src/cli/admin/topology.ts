@@ -4,9 +4,16 @@
  */
 import { Argument, type Command } from 'commander';
 import { RingkeepError } from '../../common/errors.ts';
-import { grpcConnector } from '../../wire/dial/index.ts';
 import { type MoveTopologyReply, makeHello } from '../../wire/protocol/index.ts';
-import { atCluster, type ClusterOptions, note, printResult, statusAt, withCluster } from '../shared/index.ts';
+import {
+  atCluster,
+  type ClusterOptions,
+  note,
+  printResult,
+  resolveCluster,
+  statusAt,
+  withCluster,
+} from '../shared/index.ts';
 
 interface MoveFlags extends ClusterOptions {
   readonly to: string;
@@ -39,10 +46,12 @@ function text({ state, from, to, router, records, copy }: MoveTopologyReply): st
 
 async function move(flags: MoveFlags): Promise<void> {
   // Only one router is asked for the move: whether a silent one has begun it, nobody knows.
-  const address = await atCluster(flags, (each, timeoutMs) => statusAt(each, timeoutMs).then(() => each));
+  const address = await atCluster(flags, (each, timeoutMs, connector) =>
+    statusAt(each, timeoutMs, connector).then(() => each),
+  );
   const ask = (onlyCheck: boolean): Promise<MoveTopologyReply> =>
-    grpcConnector
-      .moveTopology(address, makeHello({ role: 'client' }), { to: flags.to, onlyCheck }, MOVE_MS)
+    resolveCluster(flags)
+      .connector.moveTopology(address, makeHello({ role: 'client' }), { to: flags.to, onlyCheck }, MOVE_MS)
       .catch((error: RingkeepError) => {
         if (error.code === 'VERSION_MISMATCH')
           throw new RingkeepError(error.code, 'this router is too old to move the topology: update it');

@@ -1,2 +1,3 @@
 /** The cluster's own authority, for `ringkeep certs` and for those who start secure clusters. */
 export { initAuthority, issue, type Made, renew } from './authority.ts';
+export { LOOPBACK_HOSTS, listCertificates } from './listing.ts';

@@ -5,7 +5,6 @@ import { Loader } from '../../client/features/index.ts';
 import type { Ack } from '../../client/index.ts';
 import {
   ackOption,
-  clusterStatus,
   count,
   inKeyspace,
   invalid,
@@ -14,6 +13,7 @@ import {
   type KeyspaceFlags,
   note,
   type SetStatus,
+  withClient,
   withKeyspace,
 } from '../shared/index.ts';
 import { Checkpoint, NOTHING_DONE } from './checkpoint.ts';
@@ -73,7 +73,8 @@ async function openExport(file: string, flags: ImportFlags, command: Command): P
 async function checkpointOf(input: Input, flags: ImportFlags): Promise<Checkpoint | null> {
   const { resume, keyspace, key = '', codec, format, delimiter, quotes, headerLine, oldExport } = flags;
   if (resume === false || (resume === true && input.size === null)) return null;
-  const cluster = (await clusterStatus(flags)).topology?.clusterId ?? '';
+  // Not from the status, which only administrators may ask for.
+  const cluster = await withClient(flags, async ({ context }) => context.cluster.clusterId);
   const reading = [format, delimiter, quotes, headerLine, oldExport && 'old'].join('');
   const path = resume === true ? `${input.name}.ringkeep-import` : resume;
   return new Checkpoint(path, { cluster, keyspace, key, codec, reading });

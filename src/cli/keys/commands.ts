@@ -16,6 +16,7 @@ import {
   given,
   inKeyspace,
   type KeyspaceFlags,
+  millisecondsOf,
   note,
   print,
   printJson,
@@ -45,8 +46,6 @@ interface GetFlags extends KeyspaceFlags {
 type PutFlags = WriteFlags & { readonly codec?: CodecName };
 type CounterFlags = WriteFlags & { readonly by: bigint };
 
-const UNITS_MS: Record<string, number> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
-
 async function readInput(): Promise<Uint8Array> {
   const chunks: Uint8Array[] = [];
   let length = 0;
@@ -60,8 +59,7 @@ async function readInput(): Promise<Uint8Array> {
 }
 
 function parseTtl(text: string): number {
-  const [, digits, unit = ''] = /^(\d{1,15})(ms|s|m|h|d)$/.exec(text) ?? [];
-  const ms = Number(digits) * (UNITS_MS[unit] ?? Number.NaN);
+  const ms = millisecondsOf(text);
   if (ms >= 1 && ms <= TTL_MS_MAX) return ms;
   throw new InvalidArgumentError(
     'A time to live is a number with its unit, as in 500ms, 30s, 15m, 2h or 7d.',

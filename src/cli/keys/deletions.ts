@@ -15,6 +15,7 @@ import {
   note,
   print,
   printJson,
+  resolveCluster,
   type SetStatus,
   shownError,
   showProgress,
@@ -44,7 +45,8 @@ function isAsked({ yes }: DeletionFlags): boolean {
   return !yes && isPersonThere();
 }
 
-async function isDeclined(what: string, { keyspace, url }: DeletionFlags): Promise<boolean> {
+async function isDeclined(what: string, flags: DeletionFlags): Promise<boolean> {
+  const [{ keyspace }, { url }] = [flags, resolveCluster(flags)];
   const where = keyspace === '' ? 'the default keyspace' : `keyspace ${keyspace}`;
   if (await confirm(`Delete ${what} in ${where} at ${url}?`)) return false;
   note('Nothing was deleted.');

@@ -1,9 +1,11 @@
 /** How a command reaches its cluster: by a client that is always closed, or by the calls of administration. */
 import { type ConnectOptions, connect, type Keyspace, type RingkeepClient } from '../../client/index.ts';
 import { assert, RingkeepError } from '../../common/errors.ts';
+import { masked } from '../../common/secrets.ts';
 import { formatAddress, grpcConnector, parseClusterUrl } from '../../wire/dial/index.ts';
-import { describe, makeHello, type StatusReply } from '../../wire/protocol/index.ts';
+import { type Connector, describe, makeHello, type StatusReply } from '../../wire/protocol/index.ts';
 import type { ClusterOptions, KeyspaceFlags } from './options.ts';
+import { type Reach, resolveCluster } from './reach.ts';
 
 /** A cluster that cannot be reached at all is reported after this, though a request may take longer. */
 export const REACH_MS = 3_000;
@@ -24,8 +26,22 @@ function reasonOf(error: RingkeepError): string {
  */
 export function unreachable(url: string, error: RingkeepError): RingkeepError {
   if (error.code !== 'UNAVAILABLE' && error.code !== 'DEADLINE_EXCEEDED') return error;
-  const text = `no cluster answers at ${url}: ${reasonOf(error)}; start one with \`ringkeep up\`, or name it with --url`;
+  const text = `no cluster answers at ${masked(url)}: ${reasonOf(error)}; start one with \`ringkeep up\`, or name it with --url`;
   return new RingkeepError('UNAVAILABLE', text, 'not_applied', { cause: error });
+}
+
+const ADVICE: Partial<Record<string, string>> = {
+  UNAUTHENTICATED: '`ringkeep login` signs in',
+  TLS_FAILED: 'see --url and --tls-ca',
+};
+
+/** As `unreachable`; says too what helps against a refusal, and which context has led there. */
+export function notReached({ url, context }: Reach, met: RingkeepError): RingkeepError {
+  const error = unreachable(url, met);
+  const advice = ADVICE[error.code];
+  if (advice === undefined && (error === met || context === undefined)) return error;
+  const text = `${describe(error)}${advice ? `; ${advice}` : ''}${context ? ` (context ${context})` : ''}`;
+  return new RingkeepError(error.code, text, error.outcome, { cause: met });
 }
 
 /**
@@ -37,12 +53,13 @@ export async function withClient<T>(
   use: (client: RingkeepClient) => Promise<T>,
   more: Partial<ConnectOptions> = {},
 ): Promise<T> {
-  const client = connect(options.url, { requestTimeoutMs: options.timeout, ...more });
+  const reach = resolveCluster(options);
+  const client = connect(reach.url, { requestTimeoutMs: options.timeout, ...reach.access, ...more });
   try {
     await client.ready({ timeoutMs: Math.min(options.timeout, REACH_MS) });
   } catch (error) {
     client.destroy();
-    throw error instanceof RingkeepError ? unreachable(options.url, error) : error;
+    throw error instanceof RingkeepError ? notReached(reach, error) : error;
   }
   try {
     const result = await use(client);
@@ -73,26 +90,33 @@ export function inKeyspace<T>(
 }
 
 /** Asks one address for the cluster's status. Rejects with RingkeepError. */
-export function statusAt(address: string, timeoutMs: number): Promise<StatusReply> {
-  return grpcConnector.adminStatus(address, makeHello({ role: 'client' }), timeoutMs);
+export function statusAt(
+  address: string,
+  timeoutMs: number,
+  connector = grpcConnector,
+): Promise<StatusReply> {
+  return connector.adminStatus(address, makeHello({ role: 'client' }), timeoutMs);
 }
 
 /** Asks the cluster's addresses, one after the other, until one answers. Rejects with the last RingkeepError. */
 export async function atCluster<T>(
   options: ClusterOptions,
-  ask: (address: string, timeoutMs: number) => Promise<T>,
+  ask: (address: string, timeoutMs: number, connector: Connector) => Promise<T>,
 ): Promise<T> {
   const timeoutMs = Math.min(options.timeout, REACH_MS);
+  const reach = resolveCluster(options);
   let failure: unknown;
-  for (const address of parseClusterUrl(options.url).map(formatAddress)) {
+  for (const address of parseClusterUrl(reach.url).map(formatAddress)) {
     try {
-      return await ask(address, timeoutMs);
+      return await ask(address, timeoutMs, reach.connector);
     } catch (error) {
       failure = error;
+      // The others would say the same, or hide it by their silence.
+      if (error instanceof RingkeepError && /^(UNAUTHENTICATED|PERMISSION_DENIED)$/.test(error.code)) break;
     }
   }
   assert(failure !== undefined, 'a cluster URL has an address');
-  throw failure instanceof RingkeepError ? unreachable(options.url, failure) : failure;
+  throw failure instanceof RingkeepError ? notReached(reach, failure) : failure;
 }
 
 /** Asks the cluster's addresses, one after the other, for its status. Rejects with the last RingkeepError. */

@@ -1,7 +1,9 @@
 /** What commands share: their common options, the connection to a cluster, output and exit statuses. No command is in here. */
+export * from './config.ts';
 export * from './connection.ts';
 export { replaceFile, requireFile, requireWritable, unlessAbsent } from './files.ts';
 export * from './json-source.ts';
+export * from './local-clusters.ts';
 export * from './options.ts';
 export {
   answerByStatus,
@@ -21,4 +23,5 @@ export {
   write,
 } from './output.ts';
 export { barText, showProgress, showsProgress } from './progress.ts';
+export * from './reach.ts';
 export { asError, invalid, plural, shellWord } from './wording.ts';

@@ -15,9 +15,22 @@ export const URL_DEFAULT = 'ringkeep://127.0.0.1:7400';
 /** Levels of acknowledgement, as options name them. */
 export const ACK_LEVELS: readonly Ack[] = ['leader', 'quorum', 'all'];
 
-/** Options of every command that talks to a cluster. */
-export interface ClusterOptions {
+/** What a command line says of its cluster; `resolveCluster` tells what that comes to. */
+export interface AccessFlags {
+  /** It may have credentials in it, and a context may take its place. */
   readonly url: string;
+  /** Default: `cli`. */
+  readonly urlFrom?: 'cli' | 'env' | 'default';
+  readonly context?: string | undefined;
+  readonly tlsCa?: string;
+  readonly tlsCert?: string;
+  readonly tlsKey?: string;
+  readonly tlsServername?: string;
+  readonly tokenFile?: string;
+}
+
+/** Options of every command that talks to a cluster. */
+export interface ClusterOptions extends AccessFlags {
   readonly timeout: number;
   readonly json: boolean;
 }
@@ -45,6 +58,20 @@ export function count(min: number, max: number): (text: string) => number {
   };
 }
 
+const UNITS_MS: Readonly<Record<string, number>> = {
+  ms: 1,
+  s: 1_000,
+  m: 60_000,
+  h: 3_600_000,
+  d: 86_400_000,
+};
+
+/** Returns the milliseconds of a number with its unit, as in 15m; NaN of anything else. */
+export function millisecondsOf(text: string): number {
+  const [, digits, unit = ''] = /^(\d{1,15})(ms|s|m|h|d)$/.exec(text) ?? [];
+  return Number(digits) * (UNITS_MS[unit] ?? Number.NaN);
+}
+
 /** Collects the values of an option that may be given several times. */
 export function collect(text: string, earlier: readonly string[]): readonly string[] {
   return [...earlier, text];
@@ -55,10 +82,28 @@ export function withJson(command: Command): Command {
   return command.option('--json', 'print JSON', false);
 }
 
-/** Adds `--url`, which finds the cluster. */
+/** Adds the options that say whom to trust and what to show. */
+export function withCredentials(command: Command): Command {
+  const option = (flags: string, text: string) => new Option(flags, text).helpGroup('Secure clusters:');
+  return command
+    .addOption(option('--tls-ca <file>', "the cluster's ca.crt"))
+    .addOption(option('--tls-cert <file>', "a user's certificate"))
+    .addOption(option('--tls-key <file>', 'its key'))
+    .addOption(option('--tls-servername <host>', 'the host that certificates name, if another is dialed'))
+    .addOption(option('--token-file <file>', 'a file with a token'));
+}
+
+/** Adds `--url` and `--context`, which find the cluster, and the credentials. */
 export function withUrl(command: Command): Command {
-  const url = new Option('--url <url>', 'the cluster, ringkeep://HOST:PORT[,HOST:PORT]');
-  return command.addOption(url.env('RINGKEEP_URL').default(URL_DEFAULT));
+  const url = new Option(
+    '--url <url>',
+    'the cluster, ringkeep://HOST:PORT[,HOST:PORT]; with TLS ringkeeps://',
+  );
+  command
+    .addOption(url.env('RINGKEEP_URL').default(URL_DEFAULT))
+    .option('--context <name>', 'a cluster of `ringkeep context list`')
+    .hook('preAction', () => void command.setOptionValue('urlFrom', command.getOptionValueSource('url')));
+  return withCredentials(command);
 }
 
 /** Adds the options that find the cluster, and `--json`. */

@@ -12,12 +12,13 @@ import type { Topology } from '../../common/topology.ts';
 import type { RouterFigures } from '../../router/index.ts';
 import { describe } from '../../wire/protocol/index.ts';
 import { unavailableIn } from '../admin/status.ts';
-import { asError, figuresIn, statusAt } from '../shared/index.ts';
+import { asError, figuresIn, openReach, type Reach, statusAt } from '../shared/index.ts';
 import type { ReadyLine } from './child.ts';
 import { requireEmptyEtcd } from './empty-etcd.ts';
 import { type Layout, urlOf } from './layout.ts';
 import { commandFor } from './place.ts';
 import { attachedBoots, lacksQuorum, routersAwaited, whatIsMissing } from './readiness.ts';
+import { certsIn, ownReach, provideCertificates } from './secure.ts';
 import { ANY_ADDRESS, type ProcessReporter, Supervised } from './supervised.ts';
 
 export interface ClusterFlags {
@@ -28,6 +29,8 @@ export interface ClusterFlags {
   readonly startMs: number;
   /** Default acknowledgement of a new cluster; undefined: quorum. */
   readonly ack: Ack | undefined;
+  /** Of a secure cluster: it takes plain text too. */
+  readonly allowPlain?: boolean;
   /** Further flags of `ringkeep node`. */
   readonly nodeArgs?: readonly string[];
 }
@@ -104,6 +107,7 @@ export class Cluster {
 
   /** Starts everything; resolves when the cluster takes writes. Rejects with what prevents it; then call `stop`. */
   async start(): Promise<ReadyCluster> {
+    if (this.#layout.secure) await this.#provideCertificates();
     await this.#startRouters();
     if (this.#stopping !== null) throw new RingkeepError('SHUTTING_DOWN', 'stopped while starting');
     this.#layout.save({ ...this.#layout.addresses, ...this.#addresses() }, true);
@@ -125,7 +129,21 @@ export class Cluster {
   }
 
   #url(): string {
-    return urlOf(this.#routers.map(({ address }) => address));
+    return urlOf(
+      this.#routers.map(({ address }) => address),
+      this.#layout.secure,
+    );
+  }
+
+  #reach(address: string): Reach {
+    return this.#layout.secure ? ownReach(this.#layout.directory, address) : openReach(address);
+  }
+
+  /** Rejects if the cluster was stopped meanwhile: nothing may be started then. */
+  async #provideCertificates(): Promise<void> {
+    const { directory, routers } = this.#layout;
+    await provideCertificates(directory, [...routers.names, ...this.#layout.nodeNames()]);
+    if (this.#stopping !== null) throw new RingkeepError('SHUTTING_DOWN', 'stopped while starting');
   }
 
   /** The one with the embedded store comes first: the others are told its address. */
@@ -135,7 +153,7 @@ export class Cluster {
     await first.start();
     if ('url' in keeper && this.#layout.isBlank()) {
       this.waitsFor = keeper.url;
-      await requireEmptyEtcd(first.address, keeper.url, () => this.#stopping !== null);
+      await requireEmptyEtcd(this.#reach(first.address), keeper.url, () => this.#stopping !== null);
     }
     await Promise.all(this.#routers.filter((router) => router !== first).map((router) => router.start()));
   }
@@ -176,6 +194,7 @@ export class Cluster {
     const names = this.#layout.nodeNames();
     if (nodes > shape.nodes) {
       try {
+        if (this.#layout.secure) await this.#provideCertificates();
         // Before any of them runs, and may vote: an `up` after this one, whenever this one is killed, starts them.
         this.#layout.save(this.#addresses(), true);
       } catch (error) {
@@ -247,12 +266,14 @@ export class Cluster {
   }
 
   #supervise(name: string, listen: string, command: string, options: () => string[]): Supervised {
-    const { logLevel } = this.#flags;
+    const { logLevel, allowPlain } = this.#flags;
+    const { secure, directory } = this.#layout;
     const dataDirectory = this.#layout.dataOf(name);
     const args = (address: string) => [
       ...[command, '--id', name],
       ...['--data', dataDirectory, '--listen', address, '--http-listen', ANY_ADDRESS],
       ...options(),
+      ...(secure ? ['--certs', certsIn(directory), ...(allowPlain ? ['--allow-plain'] : [])] : []),
       ...(logLevel === undefined ? [] : ['--log-level', logLevel]),
     ];
     const logPath = this.#layout.logOf(name);
@@ -320,7 +341,7 @@ export class Cluster {
     const router = this.#router('router').running;
     if (router === null) return { topology: null, away: this.#nodes, missing: 'the router does not run' };
     try {
-      const status = await statusAt(router.address, STATUS_TIMEOUT_MS);
+      const status = await statusAt(router.address, STATUS_TIMEOUT_MS, this.#reach(router.address).connector);
       const { topology } = status;
       const pids = new Map(this.#nodes.map(({ spec, running }) => [spec.name, running?.pid ?? -1]));
       const boots = attachedBoots(topology, pids);

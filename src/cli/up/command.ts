@@ -27,6 +27,7 @@ import { type Layout, NODES_MAX, openLayout, type WantedShape } from './layout.t
 import { DATA_DEFAULT, shortPath } from './place.ts';
 import { Report } from './report.ts';
 import { ROUTERS_MAX } from './routers.ts';
+import { announce, closeToOthers, keepCertificates } from './secure.ts';
 import { Watchdog } from './watchdog.ts';
 
 interface UpFlags extends WantedShape {
@@ -34,6 +35,7 @@ interface UpFlags extends WantedShape {
   readonly data?: string;
   readonly ephemeral: boolean;
   readonly background: boolean;
+  readonly allowPlain?: boolean;
   /** This is the process that `--background` has started. */
   readonly handedOver?: boolean;
   readonly port: number;
@@ -76,13 +78,17 @@ function showWaiting(cluster: Cluster): () => void {
 }
 
 async function run(layout: Layout, flags: UpFlags): Promise<void> {
-  const { port, json, logLevel, startTimeout, ack, handedOver = false } = flags;
+  const { port, json, logLevel, startTimeout, ack, handedOver = false, allowPlain = false } = flags;
+  if (allowPlain && !layout.secure)
+    throw invalid('--allow-plain is for a cluster that is switched to --secure');
+  if (layout.secure) closeToOthers(layout.directory);
   const report = new Report(layout, { json, background: handedOver });
+  const warn = (text: string) => report.warn(text);
   if (layout.existed && ack !== undefined)
     report.note('--ack is ignored: it is for a new cluster; `ringkeep ack LEVEL` changes this one');
-  const cluster = new Cluster(layout, { port, logLevel, startMs: startTimeout, ack }, report);
+  const cluster = new Cluster(layout, { port, logLevel, startMs: startTimeout, ack, allowPlain }, report);
   const watchdog = new Watchdog(layout, {
-    warn: (text) => report.warn(text),
+    warn,
     restart: (name) => cluster.restart(name),
   });
   const asked = watchdog.keep().then(() => 'ringkeep down');
@@ -92,9 +98,15 @@ async function run(layout: Layout, flags: UpFlags): Promise<void> {
   try {
     report.note(layout.existed ? `starting the cluster in ${shortPath(layout.directory)}` : 'starting');
     for (const text of layout.warnings) report.warn(text);
+    if (allowPlain)
+      warn('anybody on this machine may do anything in plain text, until a start without --allow-plain');
     const started = await Promise.race([cluster.start(), told]).finally(showWaiting(cluster));
     if (typeof started === 'object') {
       watchdog.started = true;
+      if (layout.secure) {
+        announce(layout.directory, started.url, warn);
+        keepCertificates(layout.directory, warn);
+      }
       await report.ready(started);
     }
     const by = await told;
@@ -131,10 +143,12 @@ async function checkedTopology(text: string | undefined): Promise<string | undef
 
 const HELP = `
 With --topology, routers take RINGKEEP_ETCD_CA, _CERT, _KEY, _USER and _PASSWORD from the environment.
+Those of a secure cluster show etcd their own certificates otherwise, and trust their own authority.
 
 Examples:
   ringkeep up
   ringkeep up --background
+  ringkeep up --secure
   ringkeep up --nodes 1 --ephemeral --port 0
   ringkeep up --nodes 5 --data ./five
   ringkeep up --routers 2 --topology etcd://127.0.0.1:2379
@@ -147,6 +161,8 @@ export function addUpCommand(program: Command, done: SetStatus): void {
   withJson(command)
     .option('-d, --background', 'return once it takes writes; it runs until `ringkeep down`', false)
     .addOption(new Option('--handed-over').hideHelp())
+    .option('--secure', 'TLS, users and rights, with you as the administrator; later starts remember it')
+    .option('--allow-plain', 'while switching to --secure: let anybody in without TLS too')
     .option('--nodes <n>', 'storage nodes (default: 3)', count(1, NODES_MAX))
     .option('--routers <n>', 'routers; all but the first take free ports (default: 1)', count(1, ROUTERS_MAX))
     .option('--topology <place>', 'embedded (default), or etcd://HOST:PORT,... of an etcd that you run')

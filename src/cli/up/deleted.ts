@@ -9,6 +9,7 @@ import { LOCK_NAME, NodeDisk } from '../../common/disk/node-disk.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { quorumSize, type Topology } from '../../common/topology.ts';
 import { readTopology, TOPOLOGY_NAME } from '../../node/meta/index.ts';
+import { CERTS_NAME } from './place.ts';
 import { isRouter } from './routers.ts';
 
 /** Tells whether nothing is at a path. What cannot be looked at is not known to be gone. */
@@ -90,6 +91,7 @@ export function withoutShapeText(directory: string, file: string, names: readonl
   // One of the further routers may have the topology.
   const routers = Math.max(1, ...names.filter(isRouter).map((name) => Number(name.slice('router'.length))));
   const more = routers > 1 ? { routers } : {};
-  const shape = JSON.stringify({ format: 1, nodes, replicationFactor, partitions, ...more });
+  const kind = existsSync(join(directory, CERTS_NAME)) ? { format: 2, secure: true } : { format: 1 };
+  const shape = JSON.stringify({ ...kind, nodes, replicationFactor, partitions, ...more });
   return `${happened}. To keep the keys, write ${shape} into ${join(directory, file)}. ${startAnew(directory)}`;
 }

@@ -6,7 +6,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '../../common/errors.ts';
 import type { RouterFigures } from '../../router/index.ts';
-import { asError, figuresIn, invalid, statusAt } from '../shared/index.ts';
+import { formatAddress, parseClusterUrl } from '../../wire/dial/index.ts';
+import { asError, figuresIn, invalid, type Reach, statusAt } from '../shared/index.ts';
 
 /** Enough for an etcd to elect, and for the lease of a router that was killed to run out. */
 const PATIENCE_MS = 10_000;
@@ -14,17 +15,18 @@ const STATUS_MS = 2_000;
 const POLL_MS = 25;
 
 /**
- * Resolves once the router at `address` is the controller of an empty store, or `isStopped`.
+ * Resolves once the router that is reached is the controller of an empty store, or `isStopped`.
  * Rejects with RingkeepError INVALID_ARGUMENT if `etcd` has a cluster, NOT_READY if it does not answer.
  */
 export async function requireEmptyEtcd(
-  address: string,
+  { url, connector }: Reach,
   etcd: string,
   isStopped: () => boolean,
 ): Promise<void> {
+  const [address = ''] = parseClusterUrl(url).map(formatAddress);
   const until = performance.now() + PATIENCE_MS;
   while (!isStopped()) {
-    const status = await statusAt(address, STATUS_MS).catch(asError);
+    const status = await statusAt(address, STATUS_MS, connector).catch(asError);
     let why = status instanceof Error ? status.message : '';
     if (!(status instanceof Error)) {
       const { clusterId = '' } = status.topology ?? {};

@@ -119,7 +119,7 @@ describe('openLayout', () => {
     const path = join(directory, 'up.json');
     const saved = JSON.parse(readFileSync(path, 'utf8'));
     for (const [text, code] of [
-      [JSON.stringify({ ...saved, format: 2 }), 'FORMAT_TOO_NEW'],
+      [JSON.stringify({ ...saved, format: 3 }), 'FORMAT_TOO_NEW'],
       ['{"format":1', 'DAMAGED'],
       ['null', 'DAMAGED'],
       ['{"format":1,"nodes":0}', 'DAMAGED'],

@@ -7,11 +7,13 @@
  *     DIR/up.pid      pid of the running `up`; stays behind if that is killed
  *     DIR/lock/       held by the running `up`
  *     DIR/router/ DIR/router2/ ... DIR/n1/ DIR/n2/ ...     one data directory per process
+ *     DIR/certs/ DIR/ringkeep.env     of a secure cluster: see secure.ts
  *     DIR/logs/       NAME.log and NAME.log.1 of every process, and of `up` itself
  *
  * INVARIANT: a directory with other people's files is refused, never filled.
  * INVARIANT: partitions and the replication factor of a cluster never change here once its nodes were started, and nodes become fewer
  * only at the word of `scale`, which has seen that nothing is left on them.
+ * INVARIANT: a cluster that was secure once is never started open.
  */
 import {
   existsSync,
@@ -35,17 +37,19 @@ import { RingkeepError } from '../../common/errors.ts';
 import { PARTITIONS_DEFAULT, REPLICATION_FACTOR_DEFAULT } from '../../common/limits.ts';
 import { invalid, replaceFile, unlessAbsent } from '../shared/index.ts';
 import { emptiedOf, emptiedText, isGone, lossOf, withoutShapeText } from './deleted.ts';
-import { commandFor, findCluster, LOG_FILE, LOGS_NAME, SHAPE_NAME } from './place.ts';
+import { CERTS_NAME, commandFor, ENV_NAME, findCluster, LOG_FILE, LOGS_NAME, SHAPE_NAME } from './place.ts';
 import { type RouterShape, Routers, routerNames } from './routers.ts';
 import { ANY_ADDRESS } from './supervised.ts';
 
-const FORMAT = 1;
+/** Only a secure cluster has the later one: builds that would start it open refuse it. */
+const FORMAT = 2;
+const FORMAT_OPEN = 1;
 const STOP_NAME = 'stop';
 const PID_NAME = 'up.pid';
 const SCALE_NAME = 'scale.json';
 
 /** What was asked for on the command line; undefined: not said. */
-export type WantedShape = Partial<Shape> & RouterShape;
+export type WantedShape = Partial<Shape> & RouterShape & { readonly secure?: boolean };
 
 /** What a cluster is made of. */
 export interface Shape {
@@ -59,6 +63,7 @@ export type Addresses = Readonly<Record<string, string>>;
 
 interface Saved extends Shape, RouterShape {
   readonly format: number;
+  readonly secure?: boolean;
   /** Nodes of this shape were started. */
   readonly formed: boolean;
   readonly addresses: Addresses;
@@ -129,12 +134,15 @@ function parse(text: string, path: string): Saved {
   const { routers = 1, topology = 'embedded' } = saved ?? {};
   if (!isCount(routers) || typeof topology !== 'string')
     throw new RingkeepError('DAMAGED', `${path} has a field that makes no sense; ${advice}`);
-  return { format, formed, nodes, replicationFactor, partitions, routers, topology, addresses };
+  const secure = Boolean(saved?.secure);
+  return { format, secure, formed, nodes, replicationFactor, partitions, routers, topology, addresses };
 }
 
 /** Whether `up` makes such an entry, and nothing is lost without it. */
 function isTrace(directory: string, name: string): boolean {
-  if (name !== LOGS_NAME) return [LOCK_NAME, PID_NAME, `${SHAPE_NAME}.tmp`, 'lost+found'].includes(name);
+  if (name === CERTS_NAME) return existsSync(join(directory, name, 'ca.crt'));
+  if (name !== LOGS_NAME)
+    return [LOCK_NAME, PID_NAME, ENV_NAME, `${SHAPE_NAME}.tmp`, 'lost+found'].includes(name);
   const logs = join(directory, name);
   return statSync(logs).isDirectory() && readdirSync(logs).every((file) => LOG_FILE.test(file));
 }
@@ -144,7 +152,7 @@ function isOfProcess(directory: string, name: string): boolean {
   const path = join(directory, name);
   if (!/^(router\d*|n\d+)$/.test(name) || !statSync(path).isDirectory()) return false;
   return readdirSync(path).every((file) =>
-    /^(FORMAT|TOPOLOGY(-AT)?|topology|store|wal|lock)($|\.(copy|tmp|damaged|before))/.test(file),
+    /^(FORMAT|TOPOLOGY(-AT)?|topology|store|wal|lock|audit)($|\.(copy|tmp|damaged|before|jsonl))/.test(file),
   );
 }
 
@@ -175,6 +183,7 @@ function attempt(action: () => void): void {
 export class Layout {
   readonly directory: string;
   readonly ephemeral: boolean;
+  readonly secure: boolean;
   shape: Shape;
   readonly routers: Routers;
   /** Whether it already held a cluster. */
@@ -195,6 +204,7 @@ export class Layout {
   ) {
     this.directory = directory;
     this.ephemeral = ephemeral;
+    this.secure = wanted.secure === true || saved?.secure === true;
     const formed = saved?.formed === true ? saved : null;
     this.shape = formed === null ? newShape(wanted) : keepShape(formed, wanted);
     this.routers = new Routers(directory, formed, wanted);
@@ -279,7 +289,8 @@ export class Layout {
 
   /** Writes the shape and the addresses, whole or not at all. `formed`: the shape is not to change any more. */
   save(addresses: Addresses, formed: boolean): void {
-    const saved: Saved = { format: FORMAT, formed, ...this.shape, ...this.routers.shape, addresses };
+    const kind = this.secure ? { format: FORMAT, secure: true } : { format: FORMAT_OPEN };
+    const saved: Saved = { ...kind, formed, ...this.shape, ...this.routers.shape, addresses };
     replaceFile(join(this.directory, SHAPE_NAME), JSON.stringify(saved, null, 2));
     this.#saved = saved;
   }
@@ -294,24 +305,28 @@ export class Layout {
 }
 
 /** Returns the URL of routers. */
-export function urlOf(addresses: readonly string[]): string {
-  return `ringkeep://${addresses.join(',')}`;
+export function urlOf(addresses: readonly string[], secure = false): string {
+  return `ringkeep${secure ? 's' : ''}://${addresses.join(',')}`;
 }
 
 function savedUrl(saved: Saved | null): string | null {
   const addresses = routerNames(saved?.routers ?? 1).flatMap((name) => saved?.addresses[name] ?? []);
-  return addresses.length === 0 ? null : urlOf(addresses);
+  return addresses.length === 0 ? null : urlOf(addresses, saved?.secure);
 }
 
 /** What is told of a directory by the one who reads it while an `up` runs in it. Rejects with RingkeepError. */
-export function readRunning(directory: string): { readonly nodes: number; readonly url: string } {
+export function readRunning(directory: string): {
+  readonly nodes: number;
+  readonly url: string;
+  readonly secure: boolean;
+} {
   const saved = readSaved(findCluster(directory));
   const url = savedUrl(saved);
   if (saved === null || url === null)
     throw invalid(
       `the cluster in ${directory} has not started yet; wait until \`ringkeep up\` says that it is ready`,
     );
-  return { nodes: saved.nodes, url };
+  return { nodes: saved.nodes, url, secure: saved.secure === true };
 }
 
 /** Asks the `up` that runs in a directory for so many nodes. */
@@ -411,6 +426,15 @@ export async function openLayout(data: string | null, wanted: WantedShape): Prom
     // Asked of an `up` that has ended since: whoever asked has given up.
     for (const name of [SCALE_NAME, STOP_NAME, PID_NAME]) rmSync(join(directory, name), { force: true });
     layout.warnings.push(...layout.routers.warnings, ...deletedSince(layout));
+    if (
+      saved?.secure &&
+      saved.formed &&
+      isGone(join(directory, CERTS_NAME, 'ca.crt')) &&
+      isGone(join(directory, CERTS_NAME, 'ca.key'))
+    )
+      layout.warnings.push(
+        'the authority was deleted or moved: there is a new one, and clients need its ca.crt',
+      );
     layout.routers.dropStaleNotes();
     attempt(() => writeFileSync(join(directory, PID_NAME), `${process.pid}\n`));
     makeDirectories(join(directory, LOGS_NAME));

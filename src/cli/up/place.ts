@@ -13,7 +13,10 @@ export const DATA_DEFAULT = './ringkeep-data';
 export const SHAPE_NAME = 'up.json';
 /** The folder of its logs. */
 export const LOGS_NAME = 'logs';
-/** The name of a file in there; the group is its process. */
+/** Of a secure one: the folder of its certificates, and the variables by which programs get in. */
+export const CERTS_NAME = 'certs';
+export const ENV_NAME = 'ringkeep.env';
+/** The name of a file among the logs; the group is its process. */
 export const LOG_FILE = /^(up|router\d*|n\d+)\.log(?:\.1)?$/;
 
 /** Adds `--data`. */

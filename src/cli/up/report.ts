@@ -6,23 +6,33 @@
 import { join } from 'node:path';
 import { RotatingFile } from '../../common/disk/rotating-file.ts';
 import { createLog, type Log, type LogFields } from '../../common/log.ts';
-import { note, plural, print, printJson, URL_DEFAULT } from '../shared/index.ts';
+import { currentContext, note, plural, print, printJson, shellWord, URL_DEFAULT } from '../shared/index.ts';
 import { handOver } from './background.ts';
 import type { ReadyLine } from './child.ts';
 import type { ReadyCluster } from './cluster.ts';
 import type { Layout } from './layout.ts';
-import { commandFor, LOGS_NAME, shortPath } from './place.ts';
+import { CERTS_NAME, commandFor, ENV_NAME, LOGS_NAME, shortPath } from './place.ts';
 import type { ProcessReporter } from './supervised.ts';
+
+/** Whether a command without `--url` finds the cluster. */
+function isFoundByDefault(url: string): boolean {
+  try {
+    return url.replace('ringkeeps:', 'ringkeep:') === URL_DEFAULT && currentContext() === null;
+  } catch {
+    return false;
+  }
+}
 
 function greeting(layout: Layout, ready: ReadyCluster, background: boolean): string {
   const { nodes, partitions, replicationFactor } = layout.shape;
-  const url = ready.url === URL_DEFAULT ? '' : ` --url ${ready.url}`;
+  const url = isFoundByDefault(ready.url) ? '' : ` --url ${ready.url}`;
   const kept = layout.ephemeral
     ? 'removed when this ends'
     : 'kept when this ends; --ephemeral for a throw-away';
   const copies = replicationFactor === 1 ? 'on one node, without a copy' : `on ${replicationFactor} nodes`;
   const { routers, topology } = layout.routers.shape;
   const processes = plural(nodes, 'node') + (routers === undefined ? '' : `, ${routers} routers`);
+  const pathOf = (name: string) => shortPath(join(layout.directory, name));
   const commands = [
     `It runs in the background (pid ${process.pid}). To read its logs, and to stop it:`,
     ...['logs', 'down'].map((command) => `  npx ${commandFor(command, layout.directory)}`),
@@ -35,14 +45,17 @@ function greeting(layout: Layout, ready: ReadyCluster, background: boolean): str
     `  URL    ${ready.url}`,
     `  Data   ${shortPath(layout.directory)} (${kept})`,
     ...(topology === undefined ? [] : [`  etcd   ${topology} (has the topology)`]),
-    `  Logs   ${shortPath(join(layout.directory, LOGS_NAME))}`,
+    `  Logs   ${pathOf(LOGS_NAME)}`,
+    ...(layout.secure ? [`  TLS    ${pathOf(CERTS_NAME)} (your commands sign in as the user admin)`] : []),
     '',
     background ? 'Try:' : 'Try in another terminal:',
     `  npx ringkeep put user:1 '{"name":"Ada"}'${url}`,
     `  npx ringkeep get user:1${url}`,
     `  npx ringkeep status${url}`,
     '',
-    'Or in Node.js:',
+    layout.secure
+      ? `Or in Node.js, started as \`node --env-file ${shellWord(pathOf(ENV_NAME))} app.mjs\`:`
+      : 'Or in Node.js:',
     "  import { connect } from 'ringkeep';",
     `  const db = connect('${ready.url}');`,
     "  await db.put('user:1', { name: 'Ada' });",
@@ -80,10 +93,18 @@ export class Report implements ProcessReporter {
   }
 
   async ready(ready: ReadyCluster): Promise<void> {
-    const { directory: data, ephemeral } = this.#layout;
+    const { directory: data, ephemeral, secure } = this.#layout;
     const { pid } = process;
     this.log.info('ready', { url: ready.url, pid });
-    const line = { event: 'ready', ...ready, data, ephemeral, ...(this.#background ? { pid } : {}) };
+    const files = secure ? { certs: join(data, CERTS_NAME), envFile: join(data, ENV_NAME) } : {};
+    const line = {
+      event: 'ready',
+      ...ready,
+      data,
+      ephemeral,
+      ...files,
+      ...(this.#background ? { pid } : {}),
+    };
     const text = this.#json
       ? [line, ...(this.#held ?? [])].map((event) => JSON.stringify(event)).join('\n')
       : greeting(this.#layout, ready, this.#background);

@@ -15,12 +15,14 @@ import {
   count,
   invalid,
   note,
+  openReach,
   plural,
   printResult,
   withJson,
 } from '../shared/index.ts';
 import { isInUse, NODES_MAX, nodeNames, readRunning, wantNodes } from './layout.ts';
 import { commandFor, findCluster, withData } from './place.ts';
+import { ownReach } from './secure.ts';
 
 const POLL_MS = 100;
 const START_MS = 60_000;
@@ -114,8 +116,9 @@ async function shrink(options: Target, before: number, nodes: number): Promise<S
  * brought it there. Rejects with RingkeepError NOT_READY when something cannot be, or somebody aborts it, INVALID_ARGUMENT.
  */
 export async function scaleTo(directory: string, nodes: number): Promise<ShownMoves> {
-  const { nodes: before, url } = readRunning(directory);
-  const options = { url, timeout: REQUEST_MS, json: false, directory };
+  const { nodes: before, url, secure } = readRunning(directory);
+  const reach = secure ? ownReach(directory, url) : openReach(url);
+  const options = { url, reach, timeout: REQUEST_MS, json: false, directory };
   if (nodes === before) return forgetEnded(options, nodes).then(() => settled(options));
   return (nodes > before ? grow : shrink)(options, before, nodes);
 }

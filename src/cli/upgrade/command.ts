@@ -15,6 +15,7 @@ import {
   note,
   print,
   printResult,
+  resolveCluster,
   type SetStatus,
   table,
   withCluster,
@@ -137,7 +138,7 @@ async function judged<T extends Verdict>(
     } catch (error) {
       const passes = error instanceof RingkeepError && ['UNAVAILABLE', 'SHUTTING_DOWN'].includes(error.code);
       if (!passes || performance.now() >= until) throw error;
-      tell([{ kind: 'router', text: `no router answers at ${flags.url}` }]);
+      tell([{ kind: 'router', text: `no router answers at ${resolveCluster(flags).url}` }]);
     }
     await delay(POLL_MS);
   }

@@ -19,7 +19,16 @@ import {
   whyNoController,
 } from '../admin/shown-routers.ts';
 import { askNodes, type NodeFigures, unavailableIn } from '../admin/status.ts';
-import { type ClusterOptions, figuresIn, invalid, statusAt, unreachable } from '../shared/index.ts';
+import {
+  atAddress,
+  type ClusterOptions,
+  figuresIn,
+  invalid,
+  notReached,
+  type Reach,
+  resolveCluster,
+  statusAt,
+} from '../shared/index.ts';
 import type { NodeWord, Survey } from './obstacles.ts';
 
 /** Between the two looks at the nodes: a follower that needs longer for an entry has not caught up. */
@@ -33,10 +42,13 @@ interface Answers {
   readonly silent: readonly string[];
 }
 
-async function askUrl(url: string, timeoutMs: number): Promise<Answers> {
+async function askUrl(reach: Reach, timeoutMs: number): Promise<Answers> {
+  const { url, connector } = reach;
   const addresses = parseClusterUrl(url).map(formatAddress);
   const answers = await Promise.all(
-    addresses.map((address) => statusAt(address, timeoutMs).catch((error: RingkeepError) => error)),
+    addresses.map((address) =>
+      statusAt(address, timeoutMs, connector).catch((error: RingkeepError) => error),
+    ),
   );
   const routers = answers.flatMap((status, at) =>
     status instanceof Error || !isOfRouter(status) ? [] : { address: addresses[at]!, status },
@@ -47,7 +59,7 @@ async function askUrl(url: string, timeoutMs: number): Promise<Answers> {
   const failure = answers.find((answer) => answer instanceof Error);
   throw failure === undefined
     ? invalid(`${url} names only nodes: name the routers`)
-    : unreachable(url, failure);
+    : notReached(reach, failure);
 }
 
 function wordOf(status: StatusReply): NodeWord {
@@ -57,9 +69,15 @@ function wordOf(status: StatusReply): NodeWord {
 }
 
 /** Also those that count as down, which may be back. An answer of another node at the address is none. */
-async function askAllNodes(topology: Topology | null, timeoutMs: number): Promise<Map<string, NodeWord>> {
+async function askAllNodes(
+  { connector }: Reach,
+  topology: Topology | null,
+  timeoutMs: number,
+): Promise<Map<string, NodeWord>> {
   const all = (topology?.nodes ?? []).map((node) => ({ ...node, alive: true }));
-  return new Map([...(await askNodes(all, timeoutMs, wordOf))].filter(([id, word]) => word.id === id));
+  return new Map(
+    [...(await askNodes(all, timeoutMs, wordOf, connector))].filter(([id, word]) => word.id === id),
+  );
 }
 
 /** Returns how many moves of a plan that runs are not done; null: the controller does not say. */
@@ -78,13 +96,14 @@ async function openMoves(flags: ClusterOptions): Promise<number | null> {
 /** Rejects with RingkeepError UNAVAILABLE if no router of the URL answers, INVALID_ARGUMENT if it names none. */
 export async function surveyCluster(flags: ClusterOptions): Promise<Survey> {
   const timeoutMs = Math.min(flags.timeout, ROUTER_MS);
+  const reach = resolveCluster(flags);
   const committed = new Map<number, number>();
-  const earlier = await askAllNodes((await askUrl(flags.url, timeoutMs)).best.status.topology, timeoutMs);
+  const earlier = await askAllNodes(reach, (await askUrl(reach, timeoutMs)).best.status.topology, timeoutMs);
   for (const { partition, commitIndex } of [...earlier.values()].flatMap(({ replicas }) => replicas))
     committed.set(partition, Math.max(commitIndex, committed.get(partition) ?? 0));
   await delay(CATCH_UP_MS);
 
-  const { best, routers: answered, silent } = await askUrl(flags.url, timeoutMs);
+  const { best, routers: answered, silent } = await askUrl(reach, timeoutMs);
   const { status, address } = best;
   const listed = routersIn(status, address);
   const own = answered.flatMap((each) =>
@@ -96,9 +115,9 @@ export async function surveyCluster(flags: ClusterOptions): Promise<Survey> {
   });
   const isHeadless = lacksController(status);
   const [nodes, routers, moves] = await Promise.all([
-    askAllNodes(status.topology, timeoutMs),
-    askRouters(known, timeoutMs),
-    isHeadless ? 0 : openMoves({ ...flags, url: `ringkeep://${address}` }),
+    askAllNodes(reach, status.topology, timeoutMs),
+    askRouters(known, timeoutMs, reach.connector),
+    isHeadless ? 0 : openMoves(atAddress(flags, address)),
   ]);
   // A router that has just started answers before the controller lists it; a controller of an earlier build lists none.
   const unlisted = own.filter(({ id }) => !routers.some((router) => router.id === id));

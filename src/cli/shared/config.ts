@@ -1,0 +1,136 @@
+/**
+ * The user's configuration: contexts, each a cluster with the way into it. It may have been edited by hand.
+ * INVARIANT: it is written whole or not at all, for its owner alone.
+ * INVARIANT: no message repeats what a file holds: that may be a token.
+ */
+import { existsSync, mkdirSync, readFileSync, realpathSync, renameSync, writeFileSync } from 'node:fs';
+import { homedir } from 'node:os';
+import { dirname, isAbsolute, join, resolve } from 'node:path';
+import { savedText } from '../../common/saved-text.ts';
+import { parseJson } from './json-source.ts';
+import { invalid } from './wording.ts';
+
+/** Whom to trust and what to show. All but `token` and `servername` are paths. */
+export interface Stored {
+  readonly ca?: string | undefined;
+  readonly cert?: string | undefined;
+  readonly key?: string | undefined;
+  readonly servername?: string | undefined;
+  readonly tokenFile?: string | undefined;
+  /** Of `ringkeep login`; it counts before the others. */
+  readonly token?: string | undefined;
+}
+
+export interface Context extends Stored {
+  readonly url: string;
+}
+
+export interface Config {
+  readonly current: string | null;
+  readonly contexts: ReadonlyMap<string, Context>;
+}
+
+const PATHS = ['ca', 'cert', 'key', 'tokenFile'];
+const FIELDS = ['url', ...PATHS, 'servername', 'token'];
+
+/** Returns the path of the file, which need not be there. */
+export function configFile(): string {
+  const { RINGKEEP_CONFIG, XDG_CONFIG_HOME = '', HOME } = process.env;
+  if (RINGKEEP_CONFIG) return resolve(RINGKEEP_CONFIG);
+  const base = isAbsolute(XDG_CONFIG_HOME) ? XDG_CONFIG_HOME : join(HOME || homeOfAccount(), '.config');
+  return join(base, 'ringkeep', 'config.json');
+}
+
+function homeOfAccount(): string {
+  try {
+    return homedir();
+  } catch {
+    // In a container the user may have no account.
+    return '/nonexistent';
+  }
+}
+
+/** Returns the text of a file, or of stdin for 0, however it was saved. `what` names it in errors. @throws RingkeepError INVALID_ARGUMENT */
+export function readSavedText(what: string, file: string | 0): string {
+  let text: string | null;
+  try {
+    text = savedText(readFileSync(file));
+  } catch (cause) {
+    throw invalid(`${what} cannot be read: ${(cause as NodeJS.ErrnoException).code}`, cause);
+  }
+  if (text === null) throw invalid(`${what} is neither UTF-8 nor UTF-16: save it as UTF-8`);
+  return text;
+}
+
+/** Returns the one line of a file, or of stdin for `-`, without its end. @throws RingkeepError INVALID_ARGUMENT */
+export function readSecret(kind: 'password' | 'token', file: string): string {
+  // What names no file may be the secret itself.
+  const what = file === '-' ? 'stdin' : `the ${kind} file${existsSync(file) ? ` ${file}` : ''}`;
+  const secret = readSavedText(what, file === '-' ? 0 : file).replace(/[\r\n]+$/, '');
+  if (secret === '') throw invalid(`${what} is empty`);
+  if (/[\r\n]/.test(secret)) throw invalid(`${what} has several lines: it takes the ${kind} alone`);
+  return secret;
+}
+
+const isRecord = (value: unknown): value is Record<string, unknown> =>
+  typeof value === 'object' && value !== null && !Array.isArray(value);
+
+function syntaxTrouble(text: string): string {
+  try {
+    JSON.parse(text);
+    return 'is no JSON object';
+  } catch (error) {
+    const at = /at position (\d+)/.exec((error as Error).message)?.[1];
+    return `is not JSON${at === undefined ? '' : ` (line ${text.slice(0, Number(at)).split('\n').length})`}`;
+  }
+}
+
+function contextIn(file: string, name: string, fields: unknown): Context {
+  const refuse = (why: string) => invalid(`context ${name} in ${file} ${why}`);
+  if (!isRecord(fields) || fields.url === undefined) throw refuse('has no "url"');
+  const entries = Object.entries(fields).map(([field, value]) => {
+    if (!FIELDS.includes(field)) throw refuse(`has a field "${field}"; there are ${FIELDS.join(', ')}`);
+    if (typeof value !== 'string') throw refuse(`needs a text as "${field}"`);
+    return [field, PATHS.includes(field) ? resolve(dirname(file), value) : value];
+  });
+  return Object.fromEntries(entries);
+}
+
+/** Returns the configuration; without a file an empty one. @throws RingkeepError INVALID_ARGUMENT */
+export function readConfig(): Config {
+  const file = configFile();
+  const text = existsSync(file) ? readSavedText(file, file) : '';
+  const saved = text.trim() === '' ? {} : parseJson(text);
+  if (!isRecord(saved)) throw invalid(`${file} ${syntaxTrouble(text)}: mend it, or delete it`);
+  const { current = null, contexts = {}, ...rest } = saved;
+  if (
+    (current !== null && typeof current !== 'string') ||
+    !isRecord(contexts) ||
+    Object.keys(rest).length > 0
+  )
+    throw invalid(`${file} must have the form {"current": NAME, "contexts": {NAME: {"url": URL}}}`);
+  const read = Object.entries(contexts).map(([name, one]) => [name, contextIn(file, name, one)] as const);
+  return { current, contexts: new Map(read) };
+}
+
+/** Returns the context of that name. @throws RingkeepError INVALID_ARGUMENT */
+export function contextNamed({ contexts }: Config, name: string): Context {
+  const context = contexts.get(name);
+  if (context !== undefined) return context;
+  const known = contexts.size === 0 ? 'none' : [...contexts.keys()].join(', ');
+  throw invalid(`there is no context ${name}: ${configFile()} has ${known}`);
+}
+
+/** Writes JSON that no other user can read; through a link, to where that leads. */
+export function writePrivate(path: string, value: object): void {
+  mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
+  const file = existsSync(path) ? realpathSync(path) : path;
+  const temporary = `${file}.${process.pid}-${Date.now()}.tmp`;
+  writeFileSync(temporary, `${JSON.stringify(value, null, 2)}\n`, { mode: 0o600, flag: 'wx', flush: true });
+  renameSync(temporary, file);
+}
+
+/** Writes the configuration. */
+export function writeConfig({ current, contexts }: Config): void {
+  writePrivate(configFile(), { current, contexts: Object.fromEntries(contexts) });
+}
