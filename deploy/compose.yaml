@@ -5,7 +5,7 @@
 # other by the names of this file's network, n1:7401, which mean nothing outside. Mode direct needs addresses that clients can reach:
 # publish a port per node and tell it with --advertise-client.
 #
-# --insecure: connections are not encrypted and nobody is authenticated yet. Here they stay on the private network of this
+# --insecure: connections are not encrypted and nobody is authenticated. Here they stay on the private network of this
 # file; only the router's port is published, to this machine alone. Use it on a network that you trust, or not at all.
 
 name: ringkeep

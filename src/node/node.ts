@@ -280,7 +280,8 @@ class NodeShell {
         ),
         ...(this.#guard && {
           tellAccess: async (_peer, access) => {
-            if (access === null || !this.#takeAccess(access))
+            if (access === null) throw new RingkeepError('INVALID_ARGUMENT', 'the policy is missing');
+            if (!this.#takeAccess(access))
               throw new RingkeepError('NOT_READY', 'the node knows no topology yet');
             return {};
           },

@@ -68,10 +68,10 @@ export class TestEtcd {
   tls: TlsFiles | null = null;
   #prefixes = 0;
 
-  /** Resolves once it has a leader. `secure`: TLS, and clients show a certificate. */
-  static async start({ members = 3, secure = false } = {}): Promise<TestEtcd> {
+  /** Resolves once it has a leader. `secure`: TLS, and clients show a certificate; with these files, or new ones. */
+  static async start({ members = 3, secure = false as boolean | TlsFiles } = {}): Promise<TestEtcd> {
     const etcd = new TestEtcd();
-    if (secure) etcd.tls = await makeCertificates(etcd.directory, 'etcd');
+    if (secure) etcd.tls = secure === true ? await makeCertificates(etcd.directory, 'etcd') : secure;
     const taken = new Set<number>();
     const free = async (): Promise<string> => {
       const port = await freePort(taken);

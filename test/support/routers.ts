@@ -124,8 +124,8 @@ export class Site {
   }
 
   /** Counts up through a router until what it returns is called, which expects that nothing failed and nothing was lost. */
-  load(router: string): () => Promise<{ slowestMs: number }> {
-    const client = this.client(router);
+  load(router: string, client = this.client(router)): () => Promise<{ slowestMs: number }> {
+    this.#ends.push(() => client.destroy());
     const keys = Array.from({ length: 8 }, (_, n) => `${router}-${this.#ends.length}-${n}`);
     let [isOn, slowestMs] = [true, 0];
     const counts = keys.map(async (key) => {

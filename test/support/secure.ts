@@ -1,6 +1,9 @@
 /** A secure cluster in the test's own process: a `Site` with an authority, and the ways that users reach it. */
 import { readFileSync } from 'node:fs';
+import { get } from 'node:http';
+import { get as getSecurely, type RequestOptions } from 'node:https';
 import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { onTestFinished } from 'vitest';
 import { initAuthority, issue } from '../../src/cli/certs/index.ts';
 import { credentialsOf } from '../../src/client/api/index.ts';
@@ -9,6 +12,7 @@ import {
   type ConnectOptions,
   connect,
   type RingkeepClient,
+  type TlsOptions,
 } from '../../src/client/index.ts';
 import type { Answer, Grant, Order, OrderName } from '../../src/common/access/index.ts';
 import { type CertificateRole, certificateFiles } from '../../src/common/disk/certificate-files.ts';
@@ -109,4 +113,27 @@ export class SecureSite extends Site {
       return found;
     });
   }
+}
+
+/** Makes a GET; without `tls` in plain text. */
+export function httpGet(address: string, path: string, tls: TlsOptions | null, authorization?: string) {
+  return new Promise<{ status: number; text: string }>((resolve, reject) => {
+    const options = {
+      ...(tls as RequestOptions),
+      agent: false,
+      headers: authorization ? { authorization } : {},
+    };
+    const url = `http${tls ? 's' : ''}://${address}${path}`;
+    (tls ? getSecurely : get)(url, options, (response) =>
+      text(response).then((body) => resolve({ status: response.statusCode!, text: body }), reject),
+    ).on('error', reject);
+  });
+}
+
+/** Resolves with `CODE: text` of what a call rejects with, or with `allowed`. */
+export function outcomeOf(call: Promise<unknown>): Promise<string> {
+  return call.then(
+    () => 'allowed',
+    (error: Error) => error.message,
+  );
 }

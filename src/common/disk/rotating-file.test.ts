@@ -12,6 +12,19 @@ beforeEach(() => {
 afterEach(() => rmSync(directory, { recursive: true }));
 
 describe('RotatingFile', () => {
+  it('keeps as many full files as it is told, the newest first', () => {
+    const file = new RotatingFile(join(directory, 'a'), 1, 3);
+    for (const piece of '123456') expect(file.write(Buffer.from(piece))).toBe(true);
+    file.close();
+    const names = readdirSync(directory).sort();
+    expect(names.map((name) => `${name}=${readFileSync(join(directory, name))}`)).toEqual([
+      'a=6',
+      'a.1=5',
+      'a.2=4',
+      'a.3=3',
+    ]);
+  });
+
   it('keeps the newest pieces, whole, in two files of bounded size', () => {
     const path = join(directory, 'n1.log');
     const file = new RotatingFile(path, 100);

@@ -80,8 +80,11 @@ export function fromStatus(status: StatusObject): RingkeepError {
   return new RingkeepError(code, `${Status[status.code]}: ${status.details}`, 'unknown');
 }
 
-/** TLS as frames have it. grpc-js would make its own, and tell of a failed handshake only in words. */
-class Secured extends ChannelCredentials {
+/**
+ * What a channel does with its connections. TLS is made here as frames have it: grpc-js would tell of a failed handshake only in words.
+ * INVARIANT: a closed channel dials no more. grpc-js would, once, after a refusal, and keep that connection for ever.
+ */
+class Handshakes extends ChannelCredentials {
   /** What has ended the last handshake, unless that was the network. */
   failure: RingkeepError | null = null;
   readonly #route: Route;
@@ -92,7 +95,7 @@ class Secured extends ChannelCredentials {
   }
 
   _isSecure(): boolean {
-    return true;
+    return this.#route.credentials !== null;
   }
 
   _equals(other: ChannelCredentials): boolean {
@@ -100,41 +103,53 @@ class Secured extends ChannelCredentials {
   }
 
   _createSecureConnector(): ReturnType<ChannelCredentials['_createSecureConnector']> {
-    const { address, credentials, expected } = this.#route;
-    return {
-      connect: (plain: Socket) =>
-        new Promise((resolve, reject) => {
-          const options = { ...secureOptions(address, credentials!, expected), ALPNProtocols: ['h2'] };
-          const socket = connect({ ...options, socket: plain }, () => resolve({ socket, secure: true }));
-          socket.setTimeout(HELLO_TIMEOUT_MS, () => socket.destroy(new Error('no answer to the handshake')));
-          socket.once('secureConnect', () => socket.setTimeout(0));
-          socket.on('error', (error) => {
-            if (!socket.authorized) this.failure = handshakeFailure(address, error);
-            reject(error);
-          });
-        }),
-      waitForReady: async () => {},
-      getCallCredentials: () => CallCredentials.createEmpty(),
-      destroy: () => {},
+    let isClosed = false;
+    const checkOpen = async (): Promise<void> => {
+      if (isClosed) throw new Error('the channel is closed');
     };
+    return {
+      waitForReady: checkOpen,
+      connect: async (plain) => {
+        const socket = await this.#secure(plain);
+        await checkOpen();
+        return { socket, secure: this._isSecure() };
+      },
+      getCallCredentials: () => CallCredentials.createEmpty(),
+      destroy: () => {
+        isClosed = true;
+      },
+    };
+  }
+
+  #secure(plain: Socket): Socket | Promise<Socket> {
+    const { address, credentials, expected } = this.#route;
+    if (credentials === null) return plain;
+    return new Promise((resolve, reject) => {
+      const options = { ...secureOptions(address, credentials, expected), ALPNProtocols: ['h2'] };
+      const socket = connect({ ...options, socket: plain }, () => resolve(socket.setTimeout(0)));
+      socket.setTimeout(HELLO_TIMEOUT_MS, () => socket.destroy(new Error('no answer to the handshake')));
+      socket.on('error', (error) => {
+        if (!socket.authorized) this.failure = handshakeFailure(address, error);
+        reject(error);
+      });
+    });
   }
 }
 
 /** One connection to one address, which opens with the first call. Cancel its calls before closing it. */
 export class Channel extends Client {
-  readonly #secured: Secured | null;
+  readonly #handshakes: Handshakes;
 
   /** @throws RingkeepError INVALID_ARGUMENT for a malformed address */
   constructor(route: Route) {
-    const secured = route.credentials && new Secured(route);
-    const target = `dns:${formatAddress(parseAddress(route.address))}`;
-    super(target, secured ?? ChannelCredentials.createInsecure(), CHANNEL_OPTIONS);
-    this.#secured = secured;
+    const handshakes = new Handshakes(route);
+    super(`dns:${formatAddress(parseAddress(route.address))}`, handshakes, CHANNEL_OPTIONS);
+    this.#handshakes = handshakes;
   }
 
   /** Converts the status of one of its calls. */
   errorOf(status: StatusObject): RingkeepError {
-    return this.#secured?.failure ?? fromStatus(status);
+    return this.#handshakes.failure ?? fromStatus(status);
   }
 }
 

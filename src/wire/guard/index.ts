@@ -3,5 +3,3 @@ export { ClusterGuard, securityOf } from './guard.ts';
 export { exposeSecurity } from './metrics.ts';
 export { AccessOrders } from './orders.ts';
 export { filesOf, type SecurityOptions } from './own-certificate.ts';
-export { REQUESTS } from './request-rights.ts';
-export { CALLS, ORDERS, type Rule } from './table.ts';

@@ -1,5 +1,5 @@
 /**
- * Every call that a secure cluster answers, and who may make it. docs/SECURITY.md has this table, made by `node scripts/make-rights.mjs`.
+ * Every call that a secure cluster answers, and who may make it. docs/SECURITY.md has this table, made by `npm run docs:rights`.
  * INVARIANT: what is not here is refused.
  */
 import type { OrderName } from '../../common/access/index.ts';

@@ -1,0 +1,134 @@
+import { describe, expect, it } from 'vitest';
+import { LOGINS_MAX } from '../limits.ts';
+import { type Change, changed, FIRST_POLICY, type Policy, parseOrder, type Token } from './index.ts';
+
+const NOW = 1_000_000;
+const policyAfter = (...changes: Change[]): Policy =>
+  changes.reduce((policy, change) => changed(policy, change, NOW), FIRST_POLICY);
+const user = (name: string, ...roles: string[]): Change => ({
+  order: 'addUser',
+  name,
+  password: null,
+  roles,
+});
+const token = (id: string, more: Partial<Token> = {}): Change => ({
+  order: 'addToken',
+  token: { id, user: 'admin', hash: '', createdAt: 0, expiresAt: null, isLogin: false, note: '', ...more },
+});
+const ROLE: Change = { order: 'addRole', name: 'r' };
+const SCOPE = { role: 'r', keyspace: 'shop', prefix: 'a' };
+const PROVIDER = {
+  ...({
+    order: 'setProvider',
+    name: 'sso',
+    issuer: 'i',
+    audience: 'a',
+    jwksUrl: 'https://sso.example/keys',
+  } as const),
+  ...{ algorithms: ['ES256'], clockSkewSeconds: 0, userClaim: 'sub', groupsClaim: 'groups' },
+  groups: [{ group: 'g', role: 'r' }],
+};
+
+describe('a change', () => {
+  it('adds rights to the grant of the same keys, and takes them from it', () => {
+    const allowed: Change[] = [
+      ROLE,
+      { order: 'allow', ...SCOPE, rights: ['write'] },
+      { order: 'allow', ...SCOPE, rights: ['read'] },
+    ];
+    expect(policyAfter(...allowed).roles[0]!.grants).toEqual([
+      { keyspace: 'shop', prefix: 'a', rights: ['read', 'write'] },
+    ]);
+    expect(
+      policyAfter(...allowed, { order: 'disallow', ...SCOPE, rights: ['read', 'watch'] }).roles[0]!.grants[0]!
+        .rights,
+    ).toEqual(['write']);
+    expect(
+      policyAfter(...allowed, { order: 'disallow', ...SCOPE, rights: ['read', 'write'] }).roles[0]!.grants,
+    ).toEqual([]);
+    expect(() =>
+      policyAfter(...allowed, { order: 'disallow', ...SCOPE, prefix: 'ab', rights: ['read'] }),
+    ).toThrow(/no such grant/);
+  });
+
+  it('leaves nothing behind that a name would inherit', () => {
+    const all: Change[] = [
+      ROLE,
+      PROVIDER,
+      user('ada', 'r'),
+      user('sso:bob', 'r'),
+      token('1', { user: 'ada' }),
+    ];
+    for (const name of ['ada', 'sso:eve'])
+      all.push({ order: 'setRate', of: 'user', name, requests: 1, bytes: 0 });
+    const removed = policyAfter(...all, { order: 'removeRole', name: 'r' });
+    expect([removed.users.flatMap(({ roles }) => roles), removed.providers[0]!.groups]).toEqual([
+      ['admin'],
+      [],
+    ]);
+    const last: Change[] = [
+      { order: 'removeUser', name: 'ada' },
+      { order: 'removeProvider', name: 'sso' },
+      { order: 'removeRole', name: 'r' },
+    ];
+    expect(policyAfter(...all, ...last)).toEqual(FIRST_POLICY);
+  });
+
+  it.each<[RegExp, ...Change[]]>([
+    [/nobody would be left/, { order: 'removeUser', name: 'admin' }],
+    [
+      /nobody would be left/,
+      ROLE,
+      PROVIDER,
+      user('sso:a', 'admin'),
+      { order: 'revokeRole', name: 'admin', role: 'admin' },
+    ],
+    [/built in/, { order: 'removeRole', name: 'admin' }],
+    [/role admin already/, { order: 'addRole', name: 'admin' }],
+    [/user admin already/, user('admin')],
+    [/no role r/, user('ada', 'r')],
+    [/no role r/, PROVIDER],
+    [/no provider sso/, user('sso:ada')],
+    [/has that issuer/, ROLE, PROVIDER, { ...PROVIDER, name: 'twin' }],
+    [/no user ada/, token('1', { user: 'ada' })],
+    [/no user ada/, { order: 'setRate', of: 'user', name: 'ada', requests: 1, bytes: 0 }],
+    [/may take 262144 bytes/, token('1', { note: 'x'.repeat(300_000) })],
+  ])('is refused: %s', (cause, ...changes) => {
+    expect(() => policyAfter(...changes)).toThrow(cause);
+  });
+
+  it('drops tokens that have run out, and the oldest login of too many', () => {
+    const logins = Array.from({ length: LOGINS_MAX + 1 }, (_, n) => token(`login${n}`, { isLogin: true }));
+    const ids = policyAfter(token('kept'), token('gone', { expiresAt: NOW - 1 }), ...logins).tokens.map(
+      ({ id }) => id,
+    );
+    expect([ids.length, ...ids.slice(0, 2)]).toEqual([LOGINS_MAX + 1, 'kept', 'login1']);
+  });
+});
+
+describe('an order', () => {
+  it.each<[RegExp, unknown]>([
+    [/order must be one of/, null],
+    [/order must be one of/, { order: 'addToken' }],
+    [/order must be one of/, { order: 'constructor' }],
+    [/password must be a text of 8/, { order: 'setPassword', name: 'ada', password: 'short' }],
+    [/name must be/, { order: 'addRole', name: 'router r1' }],
+    [/has no fields but order, name/, { order: 'addRole', name: 'r', grants: [] }],
+    [/keyspace must be/, { order: 'allow', role: 'r', rights: ['read'], prefix: '' }],
+    [/prefix must be/, { order: 'allow', ...SCOPE, rights: ['read'], prefix: '\ud800' }],
+    [/rights must be/, { order: 'allow', ...SCOPE, rights: [] }],
+    ...['none', 'HS256'].map((alg): [RegExp, unknown] => [
+      /algorithms must be/,
+      { ...PROVIDER, algorithms: [alg] },
+    ]),
+    ...['http://sso.example/', 'http://127.0.0.1.example/', 'http://localhost@example/', 'file:///keys'].map(
+      (jwksUrl): [RegExp, unknown] => [/jwksUrl must be/, { ...PROVIDER, jwksUrl }],
+    ),
+  ])('is refused: %s %j', (cause, order) => {
+    expect(() => parseOrder(JSON.stringify(order))).toThrow(cause);
+  });
+
+  it('is taken as it is written', () => {
+    expect(parseOrder(JSON.stringify(PROVIDER))).toEqual(PROVIDER);
+  });
+});

@@ -1,0 +1,38 @@
+import { mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { createLog, silentLog } from '../../common/log.ts';
+import { Audit } from './audit.ts';
+
+const ACTOR = { user: 'ada', host: '::1', call: 'KeyValue' };
+
+function newFile(): string {
+  const directory = mkdtempSync(join(tmpdir(), 'ringkeep-audit-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  return join(directory, 'audit.jsonl');
+}
+
+it('counts every refusal of a flood, in a few lines that only their owner reads', () => {
+  const file = newFile();
+  const audit = new Audit(file, 'node n1', silentLog);
+  for (let n = 0; n < 5_000; n++)
+    audit.refused({ ...ACTOR, code: 'PERMISSION_DENIED', reason: 'no', keyspace: `a\n${n % 500}` });
+  audit.close();
+  const lines = readFileSync(file, 'utf8').trim().split('\n');
+  expect(lines.length).toBeLessThanOrEqual(101);
+  expect(lines.reduce((sum, line) => sum + JSON.parse(line).count, 0)).toBe(5_000);
+  expect(statSync(file).mode & 0o077).toBe(0);
+});
+
+it('says so once, and goes on in the log, where its file cannot be written', () => {
+  const events: string[] = [];
+  const log = createLog({
+    process: 'test',
+    level: 'info',
+    destination: { write: (line) => events.push(JSON.parse(line).event) },
+  });
+  const audit = new Audit(join(newFile(), 'below'), 'node n1', log);
+  for (const name of ['a', 'b']) audit.changed(ACTOR, { name }, 'applied');
+  expect(events).toEqual(['audit_not_written', 'audit', 'audit']);
+});

@@ -1,0 +1,89 @@
+import fc from 'fast-check';
+import { expect, it } from 'vitest';
+import { explain, type Right, Rights } from '../../common/access/index.ts';
+import type { Request } from '../protocol/index.ts';
+import { missingRight } from './request-rights.ts';
+
+const only = (rights: Right[], prefix = 'a/', keyspace: string | null = 'shop') =>
+  new Rights([{ name: 'r', grants: [{ rights, keyspace, prefix }] }]);
+const [own, other] = [Buffer.from('a/1'), Buffer.from('b/1')];
+const put = { value: own, codec: 1, ttlMs: 0 };
+const range = { from: Buffer.from('a/'), to: Buffer.from('a0') };
+const request = (fields: object) =>
+  ({ operation: Object.keys(fields)[0], keyspace: 'shop', key: own, ...fields }) as Request;
+const ALL: Right[] = ['read', 'write', 'watch', 'administer'];
+
+it.each<[object, Right[]]>([
+  [{ get: {} }, ['read']],
+  [{ gets: { keys: [own] } }, ['read']],
+  [{ put }, ['write']],
+  [{ put, condition: { kind: 'CONDITION_NONE' } }, ['write']],
+  [{ put, condition: { kind: 'CONDITION_ABSENT' } }, ['write', 'read']],
+  [{ delete: {}, condition: { kind: 'CONDITION_VERSION' } }, ['write', 'read']],
+  [{ increment: { unread: true } }, ['write']],
+  [{ increment: {} }, ['write', 'read']],
+  [{ touch: {} }, ['write', 'read']],
+  [{ batch: { items: [{ key: own, put }] } }, ['write']],
+  [{ batch: { items: [{ key: own, check: {} }] } }, ['read']],
+  [{ batch: { items: [{ key: own, increment: { unread: true } }] } }, ['write', 'read']],
+  [{ scan: range }, ['read']],
+  [{ scan: { viewUse: 'VIEW_CLOSE', view: 'v' } }, ['read']],
+  [{ watch: range }, ['watch']],
+  [{ salt: {} }, ['administer']],
+  [{ get: {}, put }, ['read', 'write']],
+])('%j needs exactly %j', (fields, needed) => {
+  expect(missingRight(only(needed), request(fields))).toBeNull();
+  for (const right of needed)
+    expect(missingRight(only(ALL.filter((one) => one !== right)), request(fields))).toBe(right);
+  expect(missingRight(only(ALL, 'a/', 'other'), request(fields))).not.toBeNull();
+});
+
+it.each<object>([
+  { gets: { keys: [own, other] } },
+  { batch: { items: [own, other].map((key) => ({ key, put })) } },
+  { batch: { items: [{ key: own, put }] }, key: other },
+  { scan: { from: range.from } },
+  { scan: { to: range.to } },
+  { scan: { viewUse: 'VIEW_CLOSE' } },
+  { scan: { ...range, allKeyspaces: true } },
+  { watch: { ...range, allKeyspaces: true } },
+  { teleport: {} },
+])('%j reaches beyond a prefix', (fields) => {
+  expect(missingRight(only(ALL, 'a/', null), request(fields))).not.toBeNull();
+});
+
+it('allows no range that holds a key which it would refuse', () => {
+  const bytes = fc
+    .array(fc.constantFrom(0, 0x60, 0x61, 0x62, 0xc3, 0xa9, 0xaa, 0xff), { maxLength: 3 })
+    .map((all) => Buffer.from(all));
+  const property = fc.property(
+    fc.constantFrom('a', 'aa', 'é'),
+    bytes,
+    bytes,
+    bytes,
+    (prefix, from, to, key) => {
+      const rights = only(['read'], prefix);
+      const isWithin = key.compare(from) >= 0 && (to.length === 0 || key.compare(to) < 0);
+      return (
+        !isWithin || !rights.toRange('read', 'shop', from, to) || rights.toKey('read', 'shop', key) === 'r'
+      );
+    },
+  );
+  fc.assert(property, { numRuns: 20_000 });
+});
+
+it('names the role of each right', () => {
+  const grant = (right: Right) => ({
+    name: `${right}r`,
+    grants: [{ rights: [right], keyspace: null, prefix: 'a' }],
+  });
+  const rights = new Rights([grant('write'), grant('read')]);
+  const needs = [
+    { right: 'write', role: 'writer' },
+    { right: 'read', role: 'readr' },
+  ];
+  expect(explain(rights, 'increment', '', 'ab')).toEqual({ allowed: true, needs });
+  expect(
+    [explain(rights, 'scan', '', 'ab'), explain(rights, 'scan', '', '')].map(({ allowed }) => allowed),
+  ).toEqual([true, false]);
+});
