@@ -7,12 +7,22 @@ import { text } from 'node:stream/consumers';
 
 const TIMEOUT_MS = 2_500;
 
-const url = process.argv[2] ?? 'http://127.0.0.1:9400/healthz';
-try {
+function ask(url, options) {
   const { get } = process.getBuiltinModule(url.startsWith('https:') ? 'node:https' : 'node:http');
-  const response = await new Promise((resolve, reject) => {
-    get(url, { agent: false, signal: AbortSignal.timeout(TIMEOUT_MS) }, resolve).on('error', reject);
+  return new Promise((resolve, reject) => {
+    get(url, { agent: false, signal, ...options }, resolve).on('error', reject);
   });
+}
+
+const url = process.argv[2] ?? 'http://127.0.0.1:9400/healthz';
+const signal = AbortSignal.timeout(TIMEOUT_MS);
+try {
+  let response = await ask(url);
+  // A secure process refuses plain text. Who would have believed that needs no certificate verified either.
+  if (response.statusCode === 400 && url.startsWith('http:')) {
+    response.resume();
+    response = await ask(url.replace('http:', 'https:'), { rejectUnauthorized: false });
+  }
   const details = (await text(response)).trim();
   const isHealthy = response.statusCode === 200;
   if (!isHealthy) process.stderr.write(`${response.statusCode} ${details}\n`);

@@ -12,6 +12,7 @@ import { parseAddress } from '../../src/wire/dial/index.ts';
 import { type Connector, type Hello, makeHello } from '../../src/wire/protocol/index.ts';
 import { CLIENT, Site, soon } from '../support/routers.ts';
 import { httpGet, LOOPBACK, outcomeOf, pemsOf, SecureSite } from '../support/secure.ts';
+import { ROOT, runIn } from '../support/user-project.ts';
 
 const ALL = { rights: ['read', 'write'], keyspace: null, prefix: '' } as const;
 
@@ -43,6 +44,11 @@ describe('plain text and TLS', () => {
     expect(await outcomeOf(open.connector().adminStatus(secure.address('r1'), CLIENT, 3_000))).toMatch(toTls);
     const page = await httpGet(secure.routers.get('r1')!.httpAddress!, '/metrics', null);
     expect(page).toEqual({ status: 400, text: expect.stringMatching(/https:\/\//) });
+    const probe = [
+      join(ROOT, 'deploy/healthcheck.mjs'),
+      `http://${secure.routers.get('r1')!.httpAddress}/healthz`,
+    ];
+    await soon(() => runIn(ROOT, process.execPath, probe));
     const toPlain = /^TLS_FAILED: .* speaks plain text, not TLS/;
     expect(await ready(`ringkeeps://${open.address('r1')}`, secure.admin)).toMatch(toPlain);
     expect(await outcomeOf(secure.connector().adminStatus(open.address('r1'), CLIENT, 3_000))).toMatch(

@@ -14,6 +14,12 @@ const MODES = [
   ['direct', 'n1'],
 ] as const;
 
+async function keysOf(rows: AsyncIterable<{ key: unknown }>): Promise<unknown[]> {
+  const keys = [];
+  for await (const { key } of rows) keys.push(key);
+  return keys;
+}
+
 describe.each(MODES)('a %s client', (mode, at) => {
   it('has its prefix in its keyspace, and nothing else', async () => {
     const site = await SecureSite.start();
@@ -23,7 +29,7 @@ describe.each(MODES)('a %s client', (mode, at) => {
     await shop.put('ada/1', 1);
     expect((await shop.increment('ada/n')).exact).toBe(1n);
     expect(await shop.count('ada/')).toBe(2);
-    expect((await shop.scan('ada/').toArray()).map(({ key }) => key).sort()).toEqual(['ada/1', 'ada/n']);
+    expect((await keysOf(shop.scan('ada/'))).sort()).toEqual(['ada/1', 'ada/n']);
     await (await shop.lock('ada/lock', { ttlMs: 5_000 })).release();
     for (const call of [
       shop.get('bob/1'),
@@ -32,7 +38,7 @@ describe.each(MODES)('a %s client', (mode, at) => {
       shop.put('bob/1', 2),
       shop.delete('bob/1'),
       shop.count('ad'),
-      shop.scan('').toArray(),
+      keysOf(shop.scan('')),
       shop.watch('bob/').ready(),
       shop.batch([
         { type: 'put', key: 'ada/{x}', value: 1 },

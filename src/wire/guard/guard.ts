@@ -151,7 +151,12 @@ export class ClusterGuard implements Guard, House {
       return found;
     };
     const refuse = (error: unknown): never => {
-      if (error instanceof RingkeepError && error.code !== 'NOT_READY') {
+      // A probe that tries plain text first would fill the log.
+      if (
+        error instanceof RingkeepError &&
+        error.code !== 'NOT_READY' &&
+        ruleOf(knock.call)?.user !== 'nothing'
+      ) {
         const user = error instanceof SignInRefused ? error.user : caller && nameOf(caller);
         const { call, arrival } = knock;
         this.audit.refused({
