@@ -32,6 +32,7 @@ const DIRECTIONS = {
     services: ['shared'],
     'import-export': ['shared'],
     completion: ['shared'],
+    access: ['shared'],
     certs: ['shared'],
     up: ['admin', 'certs', 'shared'],
     upgrade: ['admin', 'shared'],

@@ -13,6 +13,7 @@ import {
   clusterStatus,
   type KeyspaceFlags,
   printResult,
+  shownText,
   withCluster,
 } from '../shared/index.ts';
 
@@ -46,7 +47,7 @@ async function change(flags: AckFlags, level: Ack | null): Promise<AckDefaults> 
 }
 
 function text({ cluster, keyspaces }: ShownAcks): string {
-  const own = keyspaces.map(({ keyspace, ack }) => `keyspace ${keyspace}: ${ack}`);
+  const own = keyspaces.map(({ keyspace, ack }) => `keyspace ${shownText(keyspace)}: ${ack}`);
   return [`cluster: ${cluster}`, ...own].join('\n');
 }
 

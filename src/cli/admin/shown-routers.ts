@@ -6,6 +6,7 @@ import { type RouterRecord, usesEtcd } from '../../common/topology.ts';
 import type { RouterFigures } from '../../router/index.ts';
 import type { Connector, StatusReply } from '../../wire/protocol/index.ts';
 import { figuresIn, statusAt, table } from '../shared/index.ts';
+import { type Protected, showSecurity, withExposedInRed } from './shown-security.ts';
 
 /** A router that is asked waits a second for a controller that hangs. */
 export const ROUTER_MS = 2_000;
@@ -13,7 +14,7 @@ const EMBEDDED = 'embedded';
 const FOLLOWS = 'ringkeep://';
 
 /** A router in the output of `status --json`. Null: not known. */
-export interface ShownRouter extends Omit<RouterRecord, 'pid' | 'protocol'> {
+export interface ShownRouter extends Omit<RouterRecord, 'pid' | 'protocol'>, Protected {
   readonly pid: number | null;
   readonly protocol: number | null;
   /** Whether it has answered this command itself. Only then is the rest known. */
@@ -48,7 +49,15 @@ export function lacksController(status: StatusReply): boolean {
 function withOwnWord(router: ShownRouter, status: StatusReply): ShownRouter {
   const figures = figuresIn<RouterFigures>(status);
   const { pid = router.pid, protocol = router.protocol, version = null, storeTrouble = '' } = figures;
-  return { ...router, pid, protocol, answers: true, version, storeTrouble };
+  return {
+    ...router,
+    pid,
+    protocol,
+    answers: true,
+    version,
+    storeTrouble,
+    ...showSecurity(figures.security),
+  };
 }
 
 function listedIn(status: StatusReply): readonly Omit<ShownRouter, 'answers' | 'version' | 'storeTrouble'>[] {
@@ -139,5 +148,8 @@ export function routerTable(routers: readonly ShownRouter[]): string {
     ...[router.id, router.clientAddress || '-', ...(hasZones ? [router.zone || '-'] : [])],
     ...[`${router.pid ?? '-'}`, routerState(router)],
   ]);
-  return table([['ROUTER', 'ADDRESS', ...(hasZones ? ['ZONE'] : []), 'PID', 'STATE'], ...rows]);
+  return withExposedInRed(
+    table([['ROUTER', 'ADDRESS', ...(hasZones ? ['ZONE'] : []), 'PID', 'STATE'], ...rows]),
+    routers,
+  );
 }

@@ -42,6 +42,7 @@ import {
   whyNoController,
 } from './shown-routers.ts';
 import { askSalts, saltsTable, showSalts } from './shown-salts.ts';
+import { type Protected, securityLines, showSecurity, withExposedInRed } from './shown-security.ts';
 
 /** A node is asked for its figures for no longer than this. */
 const NODE_MS = 1_000;
@@ -61,7 +62,8 @@ interface StatusFlags extends ClusterOptions {
 
 /** A node in the output of `status --json`. */
 export interface ShownNode
-  extends Pick<NodeRecord, 'id' | 'address' | 'clientAddress' | 'zone' | 'pid' | 'boot'> {
+  extends Pick<NodeRecord, 'id' | 'address' | 'clientAddress' | 'zone' | 'pid' | 'boot'>,
+    Protected {
   /** The highest protocol version that it speaks; null if it is not attached, or the router does not say. */
   readonly protocol: number | null;
   /** Of its package; null if it was not asked, did not answer, or is of an earlier build. */
@@ -191,6 +193,8 @@ function showNodes(status: StatusReply, words: NodeWords): ShownNode[] {
       leads: records.filter(({ leader }) => leader?.node === id).length,
       votes: records.filter(({ voters }) => voters.some((voter) => voter.node === id)).length,
       storage: word === undefined ? null : storageIn(word),
+      // The node's own word is the later one.
+      ...showSecurity((word?.nodes.find((node) => node.id === id) ?? figures)?.security),
     };
   });
 }
@@ -272,7 +276,10 @@ function nodeTable(nodes: readonly ShownNode[]): string {
     ...storageCells(node.storage),
     nodeState(node),
   ]);
-  return table([['NODE', 'ADDRESS', ...(hasZones ? ['ZONE'] : []), ...NODE_HEAD, 'STATE'], ...rows]);
+  return withExposedInRed(
+    table([['NODE', 'ADDRESS', ...(hasZones ? ['ZONE'] : []), ...NODE_HEAD, 'STATE'], ...rows]),
+    nodes,
+  );
 }
 
 function takesWrites({ established, commitIndex }: ShownPartition): boolean {
@@ -328,12 +335,13 @@ export function statusText(status: ShownStatus, withPartitions: boolean): string
     ({ node, address, trouble }) =>
       `Node ${node} cannot be reached at the address that it advertises, ${address}: ${trouble}`,
   );
+  const security = securityLines([...status.routers, ...nodes]);
   if (clusterId === '') {
     const state =
       status.controller === null && control.length > 0
         ? 'This router knows no cluster yet.'
         : `The cluster is not formed yet.${waits}`;
-    return [...control, state, ...troubles].join('\n');
+    return [...control, state, ...security, ...troubles].join('\n');
   }
   const ready = partitions.filter(takesWrites).length;
   const summary = `Cluster ${clusterId}: ${ready} of ${partitions.length} partitions take writes, each on ${replicationFactor} nodes.${waits}`;
@@ -342,6 +350,7 @@ export function statusText(status: ShownStatus, withPartitions: boolean): string
   const parts = [
     control.join('\n'),
     [summary, ...(isMany ? [storeText(status)] : []), protocolText(status)].join('\n'),
+    security.join('\n'),
     troubles.join('\n'),
     isMany ? routerTable(status.routers) : '',
     nodeTable(nodes),

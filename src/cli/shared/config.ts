@@ -6,7 +6,10 @@
 import { existsSync, mkdirSync, readFileSync, realpathSync, renameSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
+import type { RingkeepError } from '../../common/errors.ts';
 import { savedText } from '../../common/saved-text.ts';
+import { parseClusterUrl } from '../../wire/dial/index.ts';
+import { describe } from '../../wire/protocol/index.ts';
 import { parseJson } from './json-source.ts';
 import { invalid } from './wording.ts';
 
@@ -23,6 +26,8 @@ export interface Stored {
 
 export interface Context extends Stored {
   readonly url: string;
+  /** What the login was given for its `token`: `password` or `token`. */
+  readonly tokenBy?: string | undefined;
 }
 
 export interface Config {
@@ -31,7 +36,7 @@ export interface Config {
 }
 
 const PATHS = ['ca', 'cert', 'key', 'tokenFile'];
-const FIELDS = ['url', ...PATHS, 'servername', 'token'];
+const FIELDS = ['url', ...PATHS, 'servername', 'token', 'tokenBy'];
 
 /** Returns the path of the file, which need not be there. */
 export function configFile(): string {
@@ -93,6 +98,11 @@ function contextIn(file: string, name: string, fields: unknown): Context {
     if (typeof value !== 'string') throw refuse(`needs a text as "${field}"`);
     return [field, PATHS.includes(field) ? resolve(dirname(file), value) : value];
   });
+  try {
+    parseClusterUrl(fields.url as string);
+  } catch (error) {
+    throw refuse(`has a wrong "url": ${describe(error as RingkeepError)}`);
+  }
   return Object.fromEntries(entries);
 }
 

@@ -15,6 +15,7 @@ export {
   print,
   printJson,
   printResult,
+  red,
   showError,
   showLine,
   shownError,
@@ -24,4 +25,4 @@ export {
 } from './output.ts';
 export { barText, showProgress, showsProgress } from './progress.ts';
 export * from './reach.ts';
-export { asError, invalid, plural, shellWord } from './wording.ts';
+export { asError, helpWith, invalid, plural, shellWord, shownText, timeText } from './wording.ts';

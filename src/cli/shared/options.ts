@@ -72,6 +72,17 @@ export function millisecondsOf(text: string): number {
   return Number(digits) * (UNITS_MS[unit] ?? Number.NaN);
 }
 
+/** Returns a parser of such times in [min, max]. */
+export function duration(min: string, max: string): (text: string) => number {
+  return (text) => {
+    const ms = millisecondsOf(text);
+    if (ms >= millisecondsOf(min) && ms <= millisecondsOf(max)) return ms;
+    throw new InvalidArgumentError(
+      `It must be a number with its unit (s, m, h or d), from ${min} to ${max}.`,
+    );
+  };
+}
+
 /** Collects the values of an option that may be given several times. */
 export function collect(text: string, earlier: readonly string[]): readonly string[] {
   return [...earlier, text];

@@ -74,6 +74,13 @@ export function table(rows: readonly (readonly string[])[]): string {
   return rows.map((row) => line(row).join('  ').trimEnd()).join('\n');
 }
 
+/** Returns a text for stdout in red, if that is a terminal or FORCE_COLOR is set, and NO_COLOR is not. */
+export function red(text: string): string {
+  const { NO_COLOR, FORCE_COLOR, TERM } = process.env;
+  const isWanted = FORCE_COLOR ? FORCE_COLOR !== '0' : process.stdout.isTTY && TERM !== 'dumb';
+  return isWanted && !NO_COLOR ? `\u001b[31m${text}\u001b[39m` : text;
+}
+
 /** Writes a line to stderr, for people; nothing depends on it. */
 export function note(text: string): void {
   process.stderr.write(`${isLineShown ? ERASE : ''}${text}\n`);

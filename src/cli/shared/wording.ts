@@ -22,3 +22,19 @@ export function invalid(why: string, cause?: unknown): RingkeepError {
 export function asError(thrown: unknown): Error {
   return thrown instanceof Error ? thrown : new Error(String(thrown));
 }
+
+/** Returns the end of a command's help: a text, and examples without their `ringkeep`. */
+export function helpWith(examples: readonly string[], help = ''): string {
+  const lines = examples.map((example) => `  ringkeep ${example}\n`).join('');
+  return `${help === '' ? '' : `\n${help}\n`}\nExamples:\n${lines}`;
+}
+
+/** Returns what others have written as text that does nothing to a terminal: control and invisible characters are escaped. */
+export function shownText(text: string): string {
+  return text.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, (one) => `\\u{${one.codePointAt(0)!.toString(16)}}`);
+}
+
+/** Returns a time in ms since 1970, to the minute. */
+export function timeText(ms: number): string {
+  return new Date(ms).toISOString().replace(/T(\d\d:\d\d).*/, ' $1 UTC');
+}

@@ -315,18 +315,14 @@ function savedUrl(saved: Saved | null): string | null {
 }
 
 /** What is told of a directory by the one who reads it while an `up` runs in it. Rejects with RingkeepError. */
-export function readRunning(directory: string): {
-  readonly nodes: number;
-  readonly url: string;
-  readonly secure: boolean;
-} {
+export function readRunning(directory: string): { readonly nodes: number; readonly url: string } {
   const saved = readSaved(findCluster(directory));
   const url = savedUrl(saved);
   if (saved === null || url === null)
     throw invalid(
       `the cluster in ${directory} has not started yet; wait until \`ringkeep up\` says that it is ready`,
     );
-  return { nodes: saved.nodes, url, secure: saved.secure === true };
+  return { nodes: saved.nodes, url };
 }
 
 /** Asks the `up` that runs in a directory for so many nodes. */

@@ -6,6 +6,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { RingkeepError } from '../../common/errors.ts';
+import { parseUrlAccess } from '../../wire/dial/index.ts';
 import { drained, drainedText } from '../admin/members.ts';
 import { askMoves, moveAll } from '../admin/moves.ts';
 import type { ShownMoves } from '../admin/shown-moves.ts';
@@ -116,8 +117,8 @@ async function shrink(options: Target, before: number, nodes: number): Promise<S
  * brought it there. Rejects with RingkeepError NOT_READY when something cannot be, or somebody aborts it, INVALID_ARGUMENT.
  */
 export async function scaleTo(directory: string, nodes: number): Promise<ShownMoves> {
-  const { nodes: before, url, secure } = readRunning(directory);
-  const reach = secure ? ownReach(directory, url) : openReach(url);
+  const { nodes: before, url } = readRunning(directory);
+  const reach = parseUrlAccess(url).isSecure ? ownReach(directory, url) : openReach(url);
   const options = { url, reach, timeout: REQUEST_MS, json: false, directory };
   if (nodes === before) return forgetEnded(options, nodes).then(() => settled(options));
   return (nodes > before ? grow : shrink)(options, before, nodes);

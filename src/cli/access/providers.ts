@@ -1,0 +1,86 @@
+/** The command `provider`: the identity providers whose JSON Web Tokens sign users in. */
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import { PROVIDER_ALGORITHMS, type Provider } from '../../common/access/index.ts';
+import { duration, helpWith, printResult, shownText, table } from '../shared/index.ts';
+import { change, give, type OrderFlags, ordering } from './orders.ts';
+
+interface SetFlags
+  extends OrderFlags,
+    Pick<Provider, 'issuer' | 'audience' | 'jwksUrl' | 'userClaim' | 'groupsClaim'> {
+  readonly algorithms: string;
+  readonly clockSkew: number;
+  readonly group: Provider['groups'];
+}
+
+const SET_HELP = `Its users are called NAME:USER here. They have the roles of their groups, and those of \`ringkeep user add NAME:USER\`.
+A provider of that name is replaced as a whole: repeat the options that are to stay.`;
+const SET_EXAMPLE = `provider set corp --issuer https://id.example.com --audience ringkeep \\
+    --jwks-url https://id.example.com/jwks.json --group developers=shop`;
+
+function collectGroup(text: string, earlier: Provider['groups']): Provider['groups'] {
+  // The name of a group may have such signs, that of a role not.
+  const [, group, role] = /^(.+)=([^=]+)$/s.exec(text) ?? [];
+  if (group === undefined || role === undefined) throw new InvalidArgumentError('Write GROUP=ROLE.');
+  return [...earlier, { group, role }];
+}
+
+const groupsText = (groups: Provider['groups']): string =>
+  groups.map(({ group, role }) => `${group}=${role}`).join(', ') || 'none';
+
+function set(name: string, flags: SetFlags): Promise<void> {
+  const { issuer, audience, jwksUrl, userClaim, groupsClaim, group: groups } = flags;
+  const provider = {
+    ...{ name, issuer, audience, jwksUrl, userClaim, groupsClaim, groups },
+    algorithms: flags.algorithms.split(',').map((word) => word.trim()),
+    clockSkewSeconds: Math.ceil(flags.clockSkew / 1_000),
+  };
+  const done = `Tokens of ${issuer} sign users in as ${name}:USER. Groups with roles: ${groupsText(groups)}.`;
+  return change(flags, { order: 'setProvider', ...provider }, done);
+}
+
+function providerText(provider: Provider): string {
+  const rows = [
+    ['provider', provider.name],
+    ['issuer', provider.issuer],
+    ['audience', provider.audience],
+    ['keys', provider.jwksUrl],
+    ['algorithms', provider.algorithms.join(',')],
+    ['clock skew', `${provider.clockSkewSeconds} s`],
+    ['claims', `${provider.userClaim}, ${provider.groupsClaim}`],
+    ['groups', groupsText(provider.groups)],
+  ];
+  return table(rows.map((row) => row.map(shownText)));
+}
+
+/** Adds the command `provider`. */
+export function addProviderCommand(program: Command): void {
+  const provider = program.command('provider').description('take the tokens of identity providers');
+  provider.addHelpText('after', helpWith([SET_EXAMPLE, 'provider list']));
+  const skew = new Option('--clock-skew <time>', 'how far its clock may be from ours');
+  ordering(provider.command('set'), 'add a provider, or replace it', [SET_EXAMPLE], SET_HELP)
+    .argument('<name>', 'what it is called here')
+    .requiredOption('--issuer <iss>', 'the issuer that its tokens name')
+    .requiredOption('--audience <aud>', 'the audience that they must name')
+    .requiredOption('--jwks-url <url>', 'where its public keys are')
+    .option('--algorithms <list>', `some of ${PROVIDER_ALGORITHMS.join(', ')}`, 'RS256,ES256')
+    .addOption(skew.argParser(duration('0s', '10m')).default(30_000, '30s'))
+    .option('--user-claim <claim>', "the claim with the user's name", 'sub')
+    .option('--groups-claim <claim>', "the claim with the user's groups", 'groups')
+    .option('--group <group=role>', 'give the members of a group a role; repeatable', collectGroup, [])
+    .action(set);
+  ordering(provider.command('remove'), 'remove a provider, with its users', ['provider remove corp'])
+    .argument('<name>', 'the provider')
+    .action((name: string, flags: OrderFlags) =>
+      change(flags, { order: 'removeProvider', name }, `Removed provider ${name}.`),
+    );
+  ordering(provider.command('list'), 'list the providers', ['provider list']).action(
+    async (flags: OrderFlags) => {
+      const { providers } = await give(flags, { order: 'show' });
+      await printResult(
+        flags,
+        { providers },
+        providers.map(providerText).join('\n\n') || 'There are no providers.',
+      );
+    },
+  );
+}

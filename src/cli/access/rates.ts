@@ -1,0 +1,80 @@
+/** The command `rate`: how much users and keyspaces may take per second. */
+import { Argument, type Command, InvalidArgumentError } from 'commander';
+import { EVERY_USER, type Rate } from '../../common/access/index.ts';
+import { formatBytes } from '../../common/format.ts';
+import { count, helpWith, invalid } from '../shared/index.ts';
+import { change, give, keyspaceText, type OrderFlags, ordering, printTable } from './orders.ts';
+
+type SetFlags = OrderFlags & Partial<Pick<Rate, 'requests' | 'bytes'>>;
+
+const UNITS: Readonly<Record<string, number>> = {
+  kb: 1e3,
+  mb: 1e6,
+  gb: 1e9,
+  kib: 2 ** 10,
+  mib: 2 ** 20,
+  gib: 2 ** 30,
+};
+const SET_HELP = `Each router and node counts for itself. What is over gets RATE_LIMITED, and the SDK waits.
+The rate is replaced as a whole: what is left out has no limit.`;
+
+function parseBytes(text: string): number {
+  const [, digits, unit] = /^(\d{1,13}) ?([a-z]+)?$/.exec(text.toLowerCase()) ?? [];
+  const bytes = Number(digits) * (unit === undefined ? 1 : (UNITS[unit] ?? Number.NaN));
+  if (bytes >= 1) return bytes;
+  throw new InvalidArgumentError('Write a whole number from 1 on, as in 500000, 500kB or 10MiB.');
+}
+
+function whose({ of, name }: Pick<Rate, 'of' | 'name'>): string {
+  if (of === 'keyspace') return keyspaceText(name);
+  return name === EVERY_USER ? 'each user without a rate of their own' : `user ${name}`;
+}
+
+function withWhose(command: Command): Command {
+  return command
+    .addArgument(new Argument('<of>', 'what is limited').choices(['user', 'keyspace']))
+    .argument('<name>', "its name; '*' is each user without a rate, '' the default keyspace");
+}
+
+function set(of: Rate['of'], name: string, flags: SetFlags, command: Command): Promise<void> {
+  const { requests = 0, bytes = 0 } = flags;
+  if (requests + bytes === 0) command.error("error: option '--requests <n>' or '--bytes <size>' is needed");
+  const limits = [requests > 0 && `${requests} requests`, bytes > 0 && formatBytes(bytes)].filter(Boolean);
+  const done = `Limited ${whose({ of, name })} to ${limits.join(' and ')} a second, at each router and node.`;
+  return change(flags, { order: 'setRate', of, name, requests, bytes }, done);
+}
+
+async function remove(of: Rate['of'], name: string, flags: OrderFlags): Promise<void> {
+  const { rates } = await give(flags, { order: 'show' });
+  const whom = whose({ of, name });
+  if (!rates.some((rate) => rate.of === of && rate.name === name))
+    throw invalid(`there is no rate of ${whom}`);
+  await change(flags, { order: 'setRate', of, name, requests: 0, bytes: 0 }, `Removed the rate of ${whom}.`);
+}
+
+async function list(flags: OrderFlags): Promise<void> {
+  const { rates } = await give(flags, { order: 'show' });
+  const rows = rates.map((rate) => [
+    whose(rate),
+    `${rate.requests || ''}`,
+    rate.bytes === 0 ? '' : formatBytes(rate.bytes),
+  ]);
+  await printTable(flags, { rates }, [['OF', 'REQUESTS/S', 'BYTES/S'], ...rows], 'There are no rates.');
+}
+
+/** Adds the command `rate`. */
+export function addRateCommand(program: Command): void {
+  const rate = program.command('rate').description('limit requests and bytes per second');
+  const examples = [
+    'rate set user app --requests 1000',
+    "rate set user '*' --requests 200",
+    'rate set keyspace logs --bytes 10MiB',
+  ];
+  rate.addHelpText('after', helpWith([examples[0]!, 'rate list']));
+  withWhose(ordering(rate.command('set'), 'limit a user or a keyspace', examples, SET_HELP))
+    .option('--requests <n>', 'requests per second', count(1, 1e9))
+    .option('--bytes <size>', 'bytes per second, as in 500kB or 10MiB', parseBytes)
+    .action(set);
+  withWhose(ordering(rate.command('remove'), 'lift a limit', ['rate remove user app'])).action(remove);
+  ordering(rate.command('list'), 'list the rates', ['rate list']).action(list);
+}

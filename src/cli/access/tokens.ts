@@ -1,0 +1,65 @@
+/**
+ * The command `token`: tokens for programs.
+ * INVARIANT: of a new token, stdout has nothing but the secret, so that it can be sent into a file.
+ */
+import { type Command, Option } from 'commander';
+import { duration, helpWith, note, printResult, timeText } from '../shared/index.ts';
+import { change, give, type OrderFlags, ordering, printTable, warnOfBehind } from './orders.ts';
+
+interface CreateFlags extends OrderFlags {
+  readonly ttl: number;
+  readonly forever?: boolean;
+  readonly note?: string;
+}
+
+const TTL_DEFAULT = '90d';
+const parseTtl = duration('1s', '3660d');
+
+async function create(user: string, flags: CreateFlags): Promise<void> {
+  const ttlMs = flags.forever ? null : flags.ttl;
+  const changed = await give(flags, { order: 'createToken', user, ttlMs, note: flags.note ?? '' });
+  const { id, secret, expiresAt } = changed.token!;
+  await printResult(flags, changed, secret);
+  const lasts = expiresAt === null ? 'until it is revoked' : `until ${timeText(expiresAt)}`;
+  if (!flags.json) note(`Token ${id} of ${user} lasts ${lasts}. It is not shown again.`);
+  warnOfBehind(flags, changed);
+}
+
+async function list(user: string | undefined, flags: OrderFlags): Promise<void> {
+  const all = (await give(flags, { order: 'show' })).tokens;
+  const tokens = all.filter((token) => token.user === (user ?? token.user));
+  const rows = tokens.map(({ id, user, createdAt, expiresAt, isLogin, note }) => [
+    ...[id, user, timeText(createdAt), expiresAt === null ? 'never' : timeText(expiresAt)],
+    isLogin ? '(login)' : note,
+  ]);
+  await printTable(
+    flags,
+    { tokens },
+    [['ID', 'USER', 'CREATED', 'ENDS', 'NOTE'], ...rows],
+    'There are no tokens.',
+  );
+}
+
+/** Adds the command `token`. */
+export function addTokenCommand(program: Command): void {
+  const token = program.command('token').description('create and revoke tokens');
+  token.addHelpText('after', helpWith(['token create app > app.token', 'token list']));
+  const ttl = new Option('--ttl <time>', 'how long it lasts, as in 12h or 30d').argParser(parseTtl);
+  const examples = ['token create app > app.token', "token create app --ttl 7d --note 'load test'"];
+  ordering(token.command('create'), 'print a new token, which has the rights of its user', examples)
+    .argument('<user>', 'whom it signs in')
+    .addOption(ttl.default(parseTtl(TTL_DEFAULT), TTL_DEFAULT))
+    .addOption(new Option('--forever', 'let it last until it is revoked').conflicts('ttl'))
+    .option('--note <text>', 'what it is for')
+    .action(create);
+  ordering(token.command('list'), 'list the tokens, without their secrets', ['token list', 'token list app'])
+    .argument('[user]', 'only those of this user')
+    .action(list);
+  ordering(token.command('revoke'), 'end a token, and the connections that use it', [
+    'token revoke 5f0c1d2e3a4b6978',
+  ])
+    .argument('<id>', 'as `ringkeep token list` names it')
+    .action((id: string, flags: OrderFlags) =>
+      change(flags, { order: 'revokeToken', id }, `Revoked token ${id}.`),
+    );
+}

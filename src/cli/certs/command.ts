@@ -1,0 +1,232 @@
+/**
+ * The command `certs`: an authority and its certificates in one directory, and what to do with the files. No cluster is asked.
+ * INVARIANT: no key is replaced without `--force`, and the authority's never.
+ */
+import { existsSync } from 'node:fs';
+import { basename, join } from 'node:path';
+import type { Command } from 'commander';
+import { ADMIN } from '../../common/access/index.ts';
+import { type CertificateRole, certificateFiles } from '../../common/disk/certificate-files.ts';
+import { CERTIFICATE_WARNING_MS } from '../../common/limits.ts';
+import { parseAddress } from '../../wire/dial/index.ts';
+import {
+  collect,
+  count,
+  given,
+  helpWith,
+  invalid,
+  note,
+  plural,
+  printResult,
+  shellWord,
+  shownText,
+  table,
+  timeText,
+  withJson,
+} from '../shared/index.ts';
+import { initAuthority, issue, renew } from './authority.ts';
+import { type Listed, LOOPBACK_HOSTS, listCertificates } from './listing.ts';
+
+interface CertsFlags {
+  readonly certs: string;
+  readonly json: boolean;
+  readonly days?: number;
+}
+
+interface IssueFlags extends CertsFlags {
+  readonly host?: readonly string[];
+  readonly force?: boolean;
+}
+
+const CERTS_DEFAULT = './certs';
+const DAY_MS = 24 * 3_600_000;
+const days = count(1, 36_500);
+
+const KEY_STAYS =
+  'Whoever has ca.key can make any certificate: it goes to no machine of the cluster, and to no client.';
+
+function isHost(name: string): boolean {
+  try {
+    parseAddress(`${name}:1`);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** What to do with the files of a holder, once they are in a folder DIR of its machine. */
+function usage(role: CertificateRole, name: string): string[] {
+  const { ca, cert, key } = certificateFiles('DIR', role, name);
+  const whereTo = role === 'user' ? `that only ${name} can read` : `on the machine of ${name}`;
+  const start = {
+    node: [`ringkeep node --id ${name} --certs DIR ...`],
+    router: [`ringkeep router --id ${name} --certs DIR ...`],
+    user: [
+      `ringkeep context set NAME --url ringkeeps://HOST:PORT --tls-ca ${ca} \\`,
+      `  --tls-cert ${cert} --tls-key ${key}`,
+    ],
+    etcd: [
+      `etcd --client-cert-auth --trusted-ca-file ${ca} --cert-file ${cert} --key-file ${key} \\`,
+      `  --peer-client-cert-auth --peer-trusted-ca-file ${ca} --peer-cert-file ${cert} --peer-key-file ${key} ...`,
+    ],
+  }[role];
+  const files = `${basename(ca)}, ${basename(cert)} and ${basename(key)}`;
+  return [`Copy ${files} into a folder DIR ${whereTo}, and then:`, ...start.map((line) => `  ${line}`)];
+}
+
+function requireAbsent(
+  { certs, force }: IssueFlags,
+  role: CertificateRole,
+  name: string,
+  advice: string,
+): void {
+  const { cert, key } = certificateFiles(certs, role, name);
+  const found = force ? undefined : [cert, key].find((file) => existsSync(file));
+  if (found !== undefined) throw invalid(`${found} is there already: ${advice}`);
+}
+
+async function init(flags: CertsFlags): Promise<void> {
+  const { certs } = flags;
+  if (!existsSync(join(certs, 'ca.crt')))
+    requireAbsent(flags, 'user', ADMIN, 'name another folder with --certs');
+  const authority = await initAuthority(certs, flags.days);
+  const admin = await issue(certs, { role: 'user', name: ADMIN });
+  const where = certs === CERTS_DEFAULT ? '' : ` --certs ${shellWord(certs)}`;
+  const text = [
+    `Made an authority in ${certs}, until ${timeText(authority.expiresAt)}, and the certificate of the first user, ${ADMIN}.`,
+    KEY_STAYS,
+    'Every process and every client needs ca.crt, which is no secret.',
+    '',
+    'Next, one certificate for each process, with the names and addresses that clients dial:',
+    `  ringkeep certs router router --host HOST${where}`,
+    `  ringkeep certs node n1 --host HOST${where}`,
+    '',
+    ...usage('user', ADMIN),
+  ];
+  await printResult(flags, { authority, admin }, text.join('\n'));
+}
+
+async function make(role: CertificateRole, name: string, flags: IssueFlags): Promise<void> {
+  const { certs, host = [] } = flags;
+  requireAbsent(
+    flags,
+    role,
+    name,
+    '`ringkeep certs renew` makes it last longer, --force replaces it and its key',
+  );
+  const hosts = role === 'user' ? [] : [...new Set([...host, ...[name].filter(isHost), ...LOOPBACK_HOSTS])];
+  const { expiresAt } = await issue(certs, { role, name, hosts, ...given({ days: flags.days }) });
+  const files = certificateFiles(certs, role, name);
+  const text = [
+    `Made ${files.cert} and its key, until ${timeText(expiresAt)}.`,
+    role === 'user'
+      ? `It signs in the user ${name}, whom \`ringkeep user add ${name} --no-password\` makes known.`
+      : `It is for ${hosts.join(', ')}.${host.length > 0 ? '' : ' If another name or address is dialed, add --host and --force.'}`,
+    ...usage(role, name),
+    KEY_STAYS,
+  ];
+  await printResult(flags, { role, name, ...files, hosts, expiresAt }, text.join('\n'));
+}
+
+function listed({ certs }: CertsFlags): Listed[] {
+  const all = existsSync(certs) ? listCertificates(certs) : [];
+  if (all.length > 0) return all;
+  throw invalid(
+    `there are no certificates in ${certs}: name their folder with --certs, or run \`ringkeep certs init\``,
+  );
+}
+
+async function renewAll(flags: CertsFlags & { readonly withinDays?: number }): Promise<void> {
+  const foreign = listed(flags).filter(({ trouble }) => trouble !== '');
+  const renewed = await renew(flags.certs, given({ days: flags.days, withinDays: flags.withinDays }));
+  const lines = renewed.map(
+    ({ file, expiresAt }) => `Renewed ${shownText(file)}, until ${timeText(expiresAt)}.`,
+  );
+  const next = 'Copy these files over the old ones. The keys stay, and nodes and routers need no restart.';
+  await printResult(
+    flags,
+    { renewed },
+    lines.length === 0 ? 'Nothing needs renewing.' : [...lines, next].join('\n'),
+  );
+  if (!flags.json) for (const { file, trouble } of foreign) note(`warning: ${shownText(file)}: ${trouble}`);
+}
+
+function stateOf({ trouble, expiresAt }: Listed): string {
+  const leftMs = (expiresAt ?? 0) - Date.now();
+  if (trouble !== '' || leftMs <= 0) return trouble || 'has run out';
+  return leftMs > CERTIFICATE_WARNING_MS ? 'ok' : `ends within ${plural(Math.ceil(leftMs / DAY_MS), 'day')}`;
+}
+
+function list(flags: CertsFlags): Promise<void> {
+  const certificates = listed(flags);
+  const rows = certificates.map((one) => [
+    ...[
+      basename(one.file),
+      one.expiresAt === null ? '-' : timeText(one.expiresAt),
+      one.hasKey ? 'here' : '-',
+    ],
+    ...[stateOf(one), one.hosts.join(' ') || '-'],
+  ]);
+  const text = table([['FILE', 'ENDS', 'KEY', 'STATE', 'HOSTS'], ...rows.map((row) => row.map(shownText))]);
+  return printResult(flags, { certificates }, text);
+}
+
+function described(command: Command, description: string, ...examples: string[]): Command {
+  return withJson(command.description(description))
+    .option('--certs <dir>', 'the folder of the authority and its certificates', CERTS_DEFAULT)
+    .addHelpText('after', helpWith(examples));
+}
+
+const HOLDERS = [
+  ['node', 'a node', 'its --id', 'n1 --host n1.example.com --host 10.0.0.1'],
+  [
+    'router',
+    'a router',
+    'its --id; without one, a router with the embedded store is "router"',
+    'r1 --host db.example.com',
+  ],
+  ['user', 'a user', 'as `ringkeep user list` has it', 'ada --days 90'],
+  ['etcd', 'a member of etcd', 'its name', 'e1 --host 10.0.0.1'],
+] as const;
+
+/** Adds the command `certs`. */
+export function addCertsCommand(program: Command): void {
+  const certs = program.command('certs').description('make and renew the certificates of a secure cluster');
+  const examples = ['certs init', 'certs router r1 --host db.example.com', 'certs node n1 --host 10.0.0.1'];
+  certs.addHelpText('after', helpWith(examples, KEY_STAYS));
+  described(
+    certs.command('init'),
+    `make an authority, and the certificate of the user ${ADMIN}`,
+    'certs init',
+  )
+    .option('--days <n>', 'how long the authority lasts (default: 3650)', days)
+    .action(init);
+  for (const [role, whom, name, example] of HOLDERS) {
+    const command = described(
+      certs.command(role),
+      `make the certificate of ${whom}`,
+      `certs ${role} ${example}`,
+    )
+      .argument('<name>', name)
+      .option('--days <n>', 'how long it lasts (default: 365)', days)
+      .option('--force', 'replace the one that is there, and its key')
+      .action((holder: string, flags: IssueFlags) => make(role, holder, flags));
+    if (role !== 'user')
+      command.option(
+        '--host <host>',
+        'a name or address that is dialed, beside its name and loopback; repeatable',
+        collect,
+        [],
+      );
+  }
+  described(
+    certs.command('renew'),
+    'sign the certificates anew, with their keys and hosts',
+    'certs renew',
+    'certs renew --within-days 60',
+  )
+    .option('--days <n>', 'how long they last from now (default: 365)', days)
+    .option('--within-days <n>', 'only those that end so soon', days)
+    .action(renewAll);
+  described(certs.command('list'), 'list the certificates, and when they end', 'certs list').action(list);
+}
