@@ -15,7 +15,7 @@ const PASSWORD = 'correct horse ünd';
 async function start() {
   const [site, admin] = [await SecureSite.start(), new ShellUser()];
   const at = `--url ${site.url('r1')} --tls-ca ${site.certs}/ca.crt`;
-  await admin.ok(`context set own ${at} --tls-cert user-admin.crt --tls-key user-admin.key`, {
+  await admin.ok(`context set own --url ${site.url('r1')} --certs .`, {
     cwd: site.certs,
   });
   await admin.ok('context use own');
@@ -82,13 +82,13 @@ it('sets and removes providers and rates', async () => {
   await admin.ok('user add corp:ada');
   await admin.ok('provider remove corp');
   expect(await admin.ok('provider list')).toBe('There are no providers.\n');
-  await admin.ok('rate set user * --requests 500');
-  await admin.ok('rate set keyspace logs --bytes 2MiB');
-  await admin.ok('rate remove user *');
+  await admin.ok('rate set --user * --requests 500');
+  await admin.ok('rate set --keyspace logs --bytes 2MiB');
+  await admin.ok('rate remove --user *');
   expect(await admin.json('rate list')).toEqual({
     rates: [{ of: 'keyspace', name: 'logs', requests: 0, bytes: 2 ** 21 }],
   });
-  expect(await admin.refused('rate remove keyspace log')).toContain('there is no rate');
+  expect(await admin.refused('rate remove --keyspace log')).toContain('there is no rate');
 });
 
 it('exchanges a password for a token, keeps that for its owner, and revokes it at the logout', async () => {

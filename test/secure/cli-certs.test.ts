@@ -27,7 +27,7 @@ it('makes, lists and renews certificates, and replaces no key unasked', async ()
   await user.ok('certs node n1 --force');
   expect(keyOf('node-n1')).not.toBe(key);
 
-  await user.ok('certs init --certs other');
+  await user.ok('certs init --dir other');
   copyFileSync(join(user.home, 'other/user-admin.crt'), join(user.home, 'certs/user-admin.crt'));
   expect(await user.ok('certs list')).toMatch(/user-admin.crt .* not signed by ca.crt/);
 });

@@ -116,9 +116,9 @@ it('leaves nothing that disturbs an open cluster on its port, even if it is kill
 
 it.skipIf(lacksEtcd())('keeps its topology in an etcd that has a certificate of its authority', async () => {
   const user = new ShellUser();
-  await user.ok('certs init --certs ringkeep-data/certs');
-  const files = await user.json(`certs etcd e1 --certs ${user.home}/ringkeep-data/certs`);
-  const etcd = await TestEtcd.start({ members: 1, tls: files });
+  await user.ok('certs init --dir ringkeep-data/certs');
+  const files = await user.json(`certs etcd e1 --dir ${user.home}/ringkeep-data/certs`);
+  const etcd = await TestEtcd.start({ members: 1, secure: files });
   onTestFinished(() => etcd.stop());
   const { url } = await up(user, `--secure --nodes 1 --topology etcds://${etcd.members[0]!.address}`);
   await user.ok(`put a 1 --url ${url}`);

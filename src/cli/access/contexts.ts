@@ -3,7 +3,9 @@
  * INVARIANT: no token is printed, and none follows its context to an address that it was not given for.
  */
 import { resolve } from 'node:path';
-import type { Command } from 'commander';
+import { type Command, Option } from 'commander';
+import { ADMIN } from '../../common/access/index.ts';
+import { certificateFiles } from '../../common/disk/certificate-files.ts';
 import { masked } from '../../common/secrets.ts';
 import { parseClusterUrl, parseUrlAccess } from '../../wire/dial/index.ts';
 import {
@@ -36,13 +38,12 @@ interface JsonFlags {
   readonly json: boolean;
 }
 
-type SetFlags = JsonFlags & Partial<AccessFlags>;
+type SetFlags = JsonFlags & Partial<AccessFlags> & { readonly certs?: string; readonly user?: string };
 
 const HELP = `Commands use the context that --context names; else the URL of --url or RINGKEEP_URL; else the context that
 RINGKEEP_CONTEXT names, or the current one. Contexts are in ~/.config/ringkeep/config.json (XDG_CONFIG_HOME), or in
 the file that RINGKEEP_CONFIG names.`;
-const SET_EXAMPLE = `context set prod --url ringkeeps://db.example.com:7400 --tls-ca ca.crt \\
-    --tls-cert user-admin.crt --tls-key user-admin.key`;
+const SET_EXAMPLE = 'context set prod --url ringkeeps://db.example.com:7400 --certs ./certs';
 
 /** @throws RingkeepError INVALID_ARGUMENT unless a new context may be called so */
 export function checkContextName(name: string): void {
@@ -81,7 +82,10 @@ async function set(name: string, flags: SetFlags, command: Command): Promise<voi
   const old = contexts.get(name);
   if (old === undefined) checkContextName(name);
   const url = flags.url ?? old?.url ?? command.error("error: a new context needs the option '--url <url>'");
-  const news = storedIn({ ...flags, url });
+  if (flags.user !== undefined && flags.certs === undefined)
+    command.error("error: option '--user <name>' needs '--certs <dir>'");
+  const files = flags.certs === undefined ? {} : certificateFiles(flags.certs, 'user', flags.user ?? ADMIN);
+  const news = { ...files, ...storedIn({ ...flags, url }) };
   const isSecure = checkUrl(url, news);
   const { ca, servername, cert, key, ...tokens } = old ?? { url };
   const stays = isWithin(url, tokens.url);
@@ -149,6 +153,13 @@ export function addContextCommand(program: Command, done: SetStatus): void {
   withCredentials(described(context.command('set'), 'add a context, or change one', SET_EXAMPLE))
     .argument('<name>', 'the context')
     .option('--url <url>', 'the cluster, ringkeeps://HOST:PORT[,HOST:PORT]')
+    .addOption(
+      new Option(
+        '--certs <dir>',
+        "a folder of `ringkeep certs`, for ca.crt and a user's certificate",
+      ).conflicts('tokenFile'),
+    )
+    .option('--user <name>', `whose certificate there (default: ${ADMIN})`)
     .action(set);
   described(context.command('remove'), 'remove a context, with its login', 'context remove prod')
     .argument('<name>', 'the context')

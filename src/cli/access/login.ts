@@ -101,7 +101,7 @@ async function login(name: string | undefined, flags: LoginFlags, command: Comma
   if (isNew && flags.context !== undefined) checkContextName(flags.context);
   const found = findStored(isNew ? { ...flags, context: undefined } : flags);
   // What is wrong with the URL or the authority is told before anybody types a password.
-  const { url } = reachOfFound(flags, found, {});
+  const { url } = reachOfFound(flags, found, { token: 'unsent' });
   const made = await tokenFor(name, flags, found, command);
   const identity = await give(signedIn(flags, found, made), { order: 'whoami' });
   const context = keep(made, flags, found);

@@ -1,11 +1,12 @@
 /** The command `rate`: how much users and keyspaces may take per second. */
-import { Argument, type Command, InvalidArgumentError } from 'commander';
+import { type Command, InvalidArgumentError, Option } from 'commander';
 import { EVERY_USER, type Rate } from '../../common/access/index.ts';
 import { formatBytes } from '../../common/format.ts';
 import { count, helpWith, invalid } from '../shared/index.ts';
 import { change, give, keyspaceText, type OrderFlags, ordering, printTable } from './orders.ts';
 
-type SetFlags = OrderFlags & Partial<Pick<Rate, 'requests' | 'bytes'>>;
+type WhoseFlags = OrderFlags & { readonly user?: string; readonly keyspace?: string };
+type SetFlags = WhoseFlags & Partial<Pick<Rate, 'requests' | 'bytes'>>;
 
 const UNITS: Readonly<Record<string, number>> = {
   kb: 1e3,
@@ -32,11 +33,18 @@ function whose({ of, name }: Pick<Rate, 'of' | 'name'>): string {
 
 function withWhose(command: Command): Command {
   return command
-    .addArgument(new Argument('<of>', 'what is limited').choices(['user', 'keyspace']))
-    .argument('<name>', "its name; '*' is each user without a rate, '' the default keyspace");
+    .option('--user <name>', "of this user; '*' is each one without a rate of their own")
+    .addOption(new Option('--keyspace <name>', "of this keyspace; '' is the default one").conflicts('user'));
 }
 
-function set(of: Rate['of'], name: string, flags: SetFlags, command: Command): Promise<void> {
+function whoseIn({ user, keyspace }: WhoseFlags, command: Command): Pick<Rate, 'of' | 'name'> {
+  if (user !== undefined) return { of: 'user', name: user };
+  if (keyspace !== undefined) return { of: 'keyspace', name: keyspace };
+  return command.error("error: option '--user <name>' or '--keyspace <name>' is needed");
+}
+
+function set(flags: SetFlags, command: Command): Promise<void> {
+  const { of, name } = whoseIn(flags, command);
   const { requests = 0, bytes = 0 } = flags;
   if (requests + bytes === 0) command.error("error: option '--requests <n>' or '--bytes <size>' is needed");
   const limits = [requests > 0 && `${requests} requests`, bytes > 0 && formatBytes(bytes)].filter(Boolean);
@@ -44,7 +52,8 @@ function set(of: Rate['of'], name: string, flags: SetFlags, command: Command): P
   return change(flags, { order: 'setRate', of, name, requests, bytes }, done);
 }
 
-async function remove(of: Rate['of'], name: string, flags: OrderFlags): Promise<void> {
+async function remove(flags: WhoseFlags, command: Command): Promise<void> {
+  const { of, name } = whoseIn(flags, command);
   const { rates } = await give(flags, { order: 'show' });
   const whom = whose({ of, name });
   if (!rates.some((rate) => rate.of === of && rate.name === name))
@@ -66,15 +75,15 @@ async function list(flags: OrderFlags): Promise<void> {
 export function addRateCommand(program: Command): void {
   const rate = program.command('rate').description('limit requests and bytes per second');
   const examples = [
-    'rate set user app --requests 1000',
-    "rate set user '*' --requests 200",
-    'rate set keyspace logs --bytes 10MiB',
+    'rate set --user app --requests 1000',
+    "rate set --user '*' --requests 200",
+    'rate set --keyspace logs --bytes 10MiB',
   ];
   rate.addHelpText('after', helpWith([examples[0]!, 'rate list']));
   withWhose(ordering(rate.command('set'), 'limit a user or a keyspace', examples, SET_HELP))
     .option('--requests <n>', 'requests per second', count(1, 1e9))
     .option('--bytes <size>', 'bytes per second, as in 500kB or 10MiB', parseBytes)
     .action(set);
-  withWhose(ordering(rate.command('remove'), 'lift a limit', ['rate remove user app'])).action(remove);
+  withWhose(ordering(rate.command('remove'), 'lift a limit', ['rate remove --user app'])).action(remove);
   ordering(rate.command('list'), 'list the rates', ['rate list']).action(list);
 }

@@ -28,7 +28,7 @@ import { initAuthority, issue, renew } from './authority.ts';
 import { type Listed, LOOPBACK_HOSTS, listCertificates } from './listing.ts';
 
 interface CertsFlags {
-  readonly certs: string;
+  readonly dir: string;
   readonly json: boolean;
   readonly days?: number;
 }
@@ -62,8 +62,7 @@ function usage(role: CertificateRole, name: string): string[] {
     node: [`ringkeep node --id ${name} --certs DIR ...`],
     router: [`ringkeep router --id ${name} --certs DIR ...`],
     user: [
-      `ringkeep context set NAME --url ringkeeps://HOST:PORT --tls-ca ${ca} \\`,
-      `  --tls-cert ${cert} --tls-key ${key}`,
+      `ringkeep context set NAME --url ringkeeps://HOST:PORT --certs DIR${name === ADMIN ? '' : ` --user ${name}`}`,
     ],
     etcd: [
       `etcd --client-cert-auth --trusted-ca-file ${ca} --cert-file ${cert} --key-file ${key} \\`,
@@ -75,7 +74,7 @@ function usage(role: CertificateRole, name: string): string[] {
 }
 
 function requireAbsent(
-  { certs, force }: IssueFlags,
+  { dir: certs, force }: IssueFlags,
   role: CertificateRole,
   name: string,
   advice: string,
@@ -86,12 +85,12 @@ function requireAbsent(
 }
 
 async function init(flags: CertsFlags): Promise<void> {
-  const { certs } = flags;
+  const { dir: certs } = flags;
   if (!existsSync(join(certs, 'ca.crt')))
-    requireAbsent(flags, 'user', ADMIN, 'name another folder with --certs');
+    requireAbsent(flags, 'user', ADMIN, 'name another folder with --dir');
   const authority = await initAuthority(certs, flags.days);
   const admin = await issue(certs, { role: 'user', name: ADMIN });
-  const where = certs === CERTS_DEFAULT ? '' : ` --certs ${shellWord(certs)}`;
+  const where = certs === CERTS_DEFAULT ? '' : ` --dir ${shellWord(certs)}`;
   const text = [
     `Made an authority in ${certs}, until ${timeText(authority.expiresAt)}, and the certificate of the first user, ${ADMIN}.`,
     KEY_STAYS,
@@ -107,7 +106,7 @@ async function init(flags: CertsFlags): Promise<void> {
 }
 
 async function make(role: CertificateRole, name: string, flags: IssueFlags): Promise<void> {
-  const { certs, host = [] } = flags;
+  const { dir: certs, host = [] } = flags;
   requireAbsent(
     flags,
     role,
@@ -128,17 +127,17 @@ async function make(role: CertificateRole, name: string, flags: IssueFlags): Pro
   await printResult(flags, { role, name, ...files, hosts, expiresAt }, text.join('\n'));
 }
 
-function listed({ certs }: CertsFlags): Listed[] {
+function listed({ dir: certs }: CertsFlags): Listed[] {
   const all = existsSync(certs) ? listCertificates(certs) : [];
   if (all.length > 0) return all;
   throw invalid(
-    `there are no certificates in ${certs}: name their folder with --certs, or run \`ringkeep certs init\``,
+    `there are no certificates in ${certs}: name their folder with --dir, or run \`ringkeep certs init\``,
   );
 }
 
 async function renewAll(flags: CertsFlags & { readonly withinDays?: number }): Promise<void> {
   const foreign = listed(flags).filter(({ trouble }) => trouble !== '');
-  const renewed = await renew(flags.certs, given({ days: flags.days, withinDays: flags.withinDays }));
+  const renewed = await renew(flags.dir, given({ days: flags.days, withinDays: flags.withinDays }));
   const lines = renewed.map(
     ({ file, expiresAt }) => `Renewed ${shownText(file)}, until ${timeText(expiresAt)}.`,
   );
@@ -173,7 +172,7 @@ function list(flags: CertsFlags): Promise<void> {
 
 function described(command: Command, description: string, ...examples: string[]): Command {
   return withJson(command.description(description))
-    .option('--certs <dir>', 'the folder of the authority and its certificates', CERTS_DEFAULT)
+    .option('--dir <dir>', 'the folder of the authority and its certificates', CERTS_DEFAULT)
     .addHelpText('after', helpWith(examples));
 }
 
