@@ -3,12 +3,12 @@
  * INVARIANT: a cluster that runs already is worked on only if it is named by --url: no environment variable is enough.
  */
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { count, EXIT, showError, withJson } from '#src/cli/shared/index.ts';
+import { count, EXIT, showError, withCredentials, withJson } from '#src/cli/shared/index.ts';
 import type { ChaosFlags } from './main.ts';
 import { SCENARIOS, TOGETHER_MAX } from './plan.ts';
 
 /** Flags that say how a cluster is made. */
-const OF_OWN_CLUSTER = ['nodes', 'partitions', 'replicationFactor', 'keep', 'etcd'] as const;
+const OF_OWN_CLUSTER = ['nodes', 'partitions', 'replicationFactor', 'keep', 'etcd', 'secure'] as const;
 
 const SECONDS_MAX = 24 * 3_600;
 
@@ -29,6 +29,7 @@ such as \`ringkeep up\`. The run works in a keyspace of its own and deletes it a
 
 Examples:
   ringkeep chaos --faults split-one,kill,pause --seconds 60 --seed 1 --html chaos.html
+  ringkeep chaos --secure --seconds 120
   ringkeep chaos --etcd --faults availability --clients 200 --rounds 9 --seconds 900
   ringkeep chaos --url ringkeep://127.0.0.1:7400 --list
   ringkeep chaos --url ringkeep://127.0.0.1:7400 --faults pause,kill,clients
@@ -38,7 +39,7 @@ function withOptions(command: Command): Command {
   return withJson(command)
     .option(
       '--url <url>',
-      'a running cluster instead, ringkeep://HOST:PORT[,HOST:PORT]; its users will notice',
+      'a running cluster instead, ringkeep[s]://HOST:PORT[,HOST:PORT]; its users will notice',
     )
     .addOption(
       new Option('--scenario <name>', 'which faults')
@@ -69,6 +70,7 @@ function withOptions(command: Command): Command {
         .default(false)
         .conflicts(['nodes', 'replicationFactor']),
     )
+    .option('--secure', 'TLS on every connection, a user with few rights, and renewed certificates', false)
     .option(
       '--outage-seconds <n>',
       'how long etcd has no quorum, and the controller is paused',
@@ -88,7 +90,7 @@ export function addChaosCommand(program: Command, done: (status: number) => void
     .description(
       'inject faults into a cluster of its own or a running one, and show that the guarantees held',
     );
-  withOptions(command)
+  withCredentials(withOptions(command))
     .addHelpText('after', HELP)
     .action(async (given: Omit<ChaosFlags, 'scenarioNamed'>) => {
       const isGiven = (name: string): boolean => command.getOptionValueSource(name) === 'cli';

@@ -37,7 +37,7 @@ async function differingKeys(
 ): Promise<{ key: string; text: string }[]> {
   const answers = await heldBy(
     nodes.map((node) => cluster.node(node).address),
-    '',
+    { connector: cluster.connector, keyspace: '' },
     keys,
   );
   return keys.flatMap((key, at) => {

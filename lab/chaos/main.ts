@@ -4,8 +4,17 @@
  * INVARIANT: the status is 0 only if nothing was broken and something was shown to hold.
  */
 import { writeFile } from 'node:fs/promises';
-import { EXIT, print, requireWritable, unreachable } from '#src/cli/shared/index.ts';
+import {
+  type AccessFlags,
+  EXIT,
+  notReached,
+  print,
+  type Reach,
+  requireWritable,
+  resolveCluster,
+} from '#src/cli/shared/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
+import { masked } from '#src/common/secrets.ts';
 import { toJson } from '#src/common/text.ts';
 import { aligned } from '../report/index.ts';
 import {
@@ -25,7 +34,7 @@ import { type ChaosSummary, summarize } from './summary.ts';
 import { eventLine, verdictLines } from './text.ts';
 
 /** The flags of the command (command.ts). */
-export interface ChaosFlags {
+export interface ChaosFlags extends Omit<AccessFlags, 'url'> {
   readonly scenario: string;
   readonly faults?: string;
   readonly mixed?: number;
@@ -41,6 +50,7 @@ export interface ChaosFlags {
   readonly etcd: boolean;
   readonly outageSeconds?: number;
   readonly slack?: number;
+  readonly secure: boolean;
   readonly html?: string;
   readonly history?: string;
   readonly keep: boolean;
@@ -72,7 +82,7 @@ function commandOf(flags: ChaosFlags, { seed }: ChaosSummary): string {
     : { nodes, partitions, 'replication-factor': replicationFactor };
   const size = url === undefined ? own : {};
   const options = {
-    url,
+    url: url && masked(url),
     ...(faults === undefined ? { scenario } : { faults }),
     mixed,
     together,
@@ -84,7 +94,7 @@ function commandOf(flags: ChaosFlags, { seed }: ChaosSummary): string {
     .filter(([, value]) => value !== undefined)
     .reduce(
       (text, [name, value]) => `${text} --${name} ${value}`,
-      `ringkeep chaos${flags.etcd ? ' --etcd' : ''}`,
+      `ringkeep chaos${flags.etcd ? ' --etcd' : ''}${flags.secure ? ' --secure' : ''}`,
     );
 }
 
@@ -142,7 +152,7 @@ async function list(offers: readonly Offer<never>[]): Promise<void> {
 
 /** A cluster of the run's own. */
 async function ownStage(flags: ChaosFlags): Promise<Stage<ProcessCluster>> {
-  const { nodes, partitions, keep, etcd } = flags;
+  const { nodes, partitions, keep, etcd, secure } = flags;
   const size = { nodes, partitions, replicationFactor: Math.min(flags.replicationFactor, nodes) };
   const offers = [...DRIVERS, ...ZONE_DRIVERS].map((driver) => {
     const { replicationFactor } = size;
@@ -153,14 +163,21 @@ async function ownStage(flags: ChaosFlags): Promise<Stage<ProcessCluster>> {
     return { ...driver, lack, driver: lack === '' ? driver : null };
   });
   const prepare: Stage<ProcessCluster>['prepare'] = (seed, drivers) =>
-    ownTarget({ ...size, seed, keep, etcd, cutsClients: drivers.some(({ cutsClients }) => cutsClients) });
+    ownTarget({
+      ...size,
+      seed,
+      keep,
+      etcd,
+      secure,
+      cutsClients: drivers.some(({ cutsClients }) => cutsClients),
+    });
   return { offers, prepare, usual: null, leave: () => {} };
 }
 
 /** Somebody else's cluster. */
-async function runningStage(url: string): Promise<Stage<RunningCluster>> {
-  const cluster = await RunningCluster.attach(url).catch((error: unknown) => {
-    throw error instanceof RingkeepError ? unreachable(url, error) : error;
+async function runningStage(reach: Reach): Promise<Stage<RunningCluster>> {
+  const cluster = await RunningCluster.attach(reach).catch((error: unknown) => {
+    throw error instanceof RingkeepError ? notReached(reach, error) : error;
   });
   const offers = [...DRIVERS, ...ZONE_DRIVERS].map(({ kind, family, text }) => {
     const driver = RUNNING_DRIVERS.find((each) => each.kind === kind) ?? null;
@@ -232,7 +249,7 @@ export async function chaos(flags: ChaosFlags): Promise<number> {
   requireWritable(flags.html);
   requireWritable(flags.history);
   if (flags.url === undefined) return onStage(await ownStage(flags), flags);
-  const stage = await runningStage(flags.url);
+  const stage = await runningStage(resolveCluster({ ...flags, url: flags.url }));
   try {
     return await onStage(stage, flags);
   } finally {

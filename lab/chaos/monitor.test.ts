@@ -14,6 +14,7 @@ const EMPTY: Topology = {
 
 /** A cluster whose router answers as long as `answers` is true. */
 class Scripted implements ChaosCluster {
+  readonly access = {};
   readonly url = 'ringkeep://127.0.0.1:1';
   readonly router = { name: 'router', address: '127.0.0.1:1', pid: 0 };
   readonly nodes = [];

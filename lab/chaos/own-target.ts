@@ -1,6 +1,7 @@
 /**
  * A cluster of the run's own: it is started, its processes are ended and started again by the run alone, and nothing of it is left.
  */
+import type { Grant } from '#src/common/access/index.ts';
 import {
   type ClusterSize,
   type Comparison,
@@ -8,10 +9,13 @@ import {
   type ProcessCluster,
   prepareProcesses,
   prepareZones,
+  type RenewalFacts,
+  Renewals,
   type Target,
 } from './cluster/index.ts';
 import { equalReplicas } from './compare-replicas.ts';
 import { STALL_HOOK } from './faults/index.ts';
+import { HOT, SPREAD } from './workload/index.ts';
 
 /** Nodes that may join. */
 const SPARES = 2;
@@ -28,6 +32,12 @@ const NODE_FLAGS = [
   ...['--scrub-bytes-per-second', `${64 * MIB}`],
 ];
 
+/** All that the workloads need: the keys of one keyspace, and to salt some of them. */
+const GRANTS: readonly Grant[] = [
+  { rights: ['read', 'write', 'watch'], keyspace: '', prefix: '' },
+  ...[HOT, SPREAD].map((name): Grant => ({ rights: ['administer'], keyspace: '', prefix: `${name}-` })),
+];
+
 /** What of a run's own cluster may be chosen. */
 export interface OwnOptions extends ClusterSize {
   readonly seed: number;
@@ -37,6 +47,8 @@ export interface OwnOptions extends ClusterSize {
   readonly etcd?: boolean;
   /** There, a fault is to cut clients off. */
   readonly cutsClients?: boolean;
+  /** With TLS, a user for the workloads, and certificates that are renewed. */
+  readonly secure?: boolean;
 }
 
 class OwnTarget implements Target<ProcessCluster> {
@@ -46,6 +58,7 @@ class OwnTarget implements Target<ProcessCluster> {
   readonly keyspace = '';
   readonly directory: string;
   readonly #keep: boolean;
+  #renewals: Renewals | null = null;
 
   constructor(cluster: ProcessCluster, { nodes, partitions, replicationFactor, keep }: OwnOptions) {
     this.cluster = cluster;
@@ -56,8 +69,17 @@ class OwnTarget implements Target<ProcessCluster> {
   }
 
   async begin(): Promise<void> {
-    await this.cluster.start();
-    await this.cluster.whenHealthy();
+    const { cluster } = this;
+    await cluster.start();
+    await cluster.whenHealthy();
+    if (cluster.authority === null) return;
+    await cluster.authority.enrol(cluster.router.address, GRANTS);
+    const members = () => [...cluster.processes.filter(({ ready }) => ready), ...cluster.etcd];
+    this.#renewals = new Renewals(cluster.authority, members);
+  }
+
+  async endRenewals(): Promise<RenewalFacts | null> {
+    return this.#renewals?.stop() ?? null;
   }
 
   heal(): void {
@@ -69,6 +91,8 @@ class OwnTarget implements Target<ProcessCluster> {
   }
 
   async end(broken: boolean): Promise<string> {
+    // They write into the directory that is about to go.
+    await this.endRenewals().catch(() => {});
     await this.cluster.stop({ keep: this.#keep || broken });
     if (this.#keep || !broken) return '';
     for (const process of [...this.cluster.processes, ...this.cluster.etcd]) await process.wipe();
@@ -79,7 +103,7 @@ class OwnTarget implements Target<ProcessCluster> {
 /** Prepares a cluster of the run's own, with a proxy in the place of every link. `end` of what it resolves with stops it. */
 export async function ownTarget(options: OwnOptions): Promise<Target<ProcessCluster>> {
   const { nodes, partitions, replicationFactor, seed } = options;
-  const { keep, cutsClients = false } = options;
+  const { keep, cutsClients = false, secure = false } = options;
   const shape = {
     nodes,
     spares: SPARES,
@@ -88,6 +112,7 @@ export async function ownTarget(options: OwnOptions): Promise<Target<ProcessClus
     links: true,
     seed,
     keep,
+    secure,
     nodeFlags: NODE_FLAGS,
   };
   const cluster = await (options.etcd === true

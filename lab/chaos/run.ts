@@ -10,7 +10,7 @@ import type { HistoryEvent } from '#src/common/history.ts';
 import { createRandom } from '#src/common/random.ts';
 import { type CheckReport, checkHistory } from '../check/index.ts';
 import type { Demanding } from './bounds.ts';
-import type { ChaosCluster, ClusterSize, Target } from './cluster/index.ts';
+import type { ChaosCluster, ClusterSize, RenewalFacts, Target } from './cluster/index.ts';
 import {
   type ActiveFault,
   type FaultContext,
@@ -134,6 +134,8 @@ export interface ChaosRun {
   /** Faults that have demanded something, and kinds of those that have bounds and could not be injected or confirmed. */
   readonly demanding: readonly Demanding[];
   readonly unbounded: readonly string[];
+  /** Null: it has renewed no certificates. */
+  readonly certificates: RenewalFacts | null;
   /** Whether one lane alone writes a key, again and again. */
   isProbed(key: string): boolean;
 }
@@ -212,6 +214,7 @@ class Run<C extends ChaosCluster> {
     const { clients, paceMs, seed } = options;
     this.bench = new Workbench({
       url: cluster.url,
+      access: () => cluster.access,
       nodes: cluster.nodeAddresses,
       partitions: size.partitions,
       keyspace,
@@ -481,7 +484,9 @@ function withGaps(
 }
 
 /** Works on a cluster until the run is over. Resolves with when that was, and with what processes tell of themselves. */
-async function work<C extends ChaosCluster>(run: Run<C>): Promise<{ whole: Window; monitor: MonitorFacts }> {
+async function work<C extends ChaosCluster>(
+  run: Run<C>,
+): Promise<Pick<ChaosRun, 'whole' | 'monitor' | 'certificates'>> {
   const { options, target } = run;
   const { url } = target.cluster;
   await target.begin();
@@ -493,8 +498,9 @@ async function work<C extends ChaosCluster>(run: Run<C>): Promise<{ whole: Windo
   for (const workload of run.workloads) workload.start(run.bench);
   await run.rounds();
   const whole = { from, to: nowUs() };
+  const certificates = (await target.endRenewals?.()) ?? null;
   await run.verify();
-  return { whole, monitor: await run.monitor.stop() };
+  return { whole, certificates, monitor: await run.monitor.stop() };
 }
 
 /**
@@ -521,7 +527,7 @@ export async function runChaos<C extends ChaosCluster>(
     const left = await target.end(check?.result !== 'ok' || run.bench.breaches.length > 0);
     if (left !== '') options.on?.({ event: 'left', text: left });
   }
-  const { whole, monitor } = shown;
+  const { whole, monitor, certificates } = shown;
   const isOpen = (kind: string): boolean =>
     kind in run.skipped || run.faults.some((fault) => fault.kind === kind && fault.proof === '');
   return {
@@ -541,6 +547,7 @@ export async function runChaos<C extends ChaosCluster>(
     skipped: run.skipped,
     demanding: run.demanding,
     unbounded: options.drivers.filter(({ alone, kind }) => alone && isOpen(kind)).map(({ kind }) => kind),
+    certificates,
     isProbed: (key) => key.startsWith(`${PROBE_WRITES}-`) || key.startsWith(`${CROWD}-`),
   };
 }

@@ -157,7 +157,7 @@ class RunningTarget implements Target<RunningCluster> {
     this.cluster.release();
     if (!this.#begun) return '';
     try {
-      await emptyKeyspace(this.cluster.url, this.keyspace);
+      await emptyKeyspace(this.cluster.url, this.cluster.access, this.keyspace);
       return '';
     } catch (error) {
       if (!(error instanceof RingkeepError)) throw error;

@@ -13,6 +13,7 @@ import {
   unansweredWithoutRouter,
   uncountedLosses,
 } from './breaches.ts';
+import type { RenewalFacts } from './cluster/index.ts';
 import {
   outside,
   type PhaseFigures,
@@ -24,7 +25,7 @@ import {
 } from './figures.ts';
 import type { LeaderChange } from './monitor.ts';
 import type { ChaosRun, FaultRecord } from './run.ts';
-import { type Evidence, type Ruling, ruleOn } from './verdict.ts';
+import { type Evidence, type Ruling, ruleOn, ruleOnSecurity } from './verdict.ts';
 import type { Breach } from './workload/index.ts';
 
 /** What the faults of one kind have done. */
@@ -68,6 +69,8 @@ export interface ChaosSummary {
   readonly rulings: readonly Ruling[];
   /** What faults have demanded, measured; only of a cluster in zones. */
   readonly bounds?: readonly Bound[];
+  /** Only of a secure cluster of the run's own. */
+  readonly certificates?: RenewalFacts;
   readonly totals: {
     readonly operations: number;
     readonly succeeded: number;
@@ -214,15 +217,18 @@ function boundsIn({ demanding, history, monitor, isProbed }: ChaosRun, rulings: 
 
 /** Returns a run in figures. */
 export function summarize(run: ChaosRun): ChaosSummary {
-  const { options, whole, faults, history, check, monitor } = run;
+  const { options, whole, faults, history, check, monitor, certificates } = run;
   const rulings = ruleOn(evidenceOf(run));
   const bounds = options.zones === true ? boundsIn(run, rulings) : null;
   if (bounds !== null) rulings.push(ruleOnBounds(bounds, run.unbounded));
+  // Renewals alone do not make a run pass.
+  const general = rulings.some(({ result }) => result === 'held');
+  if (certificates !== null) rulings.push(ruleOnSecurity(certificates, history));
   const broken = rulings.some(({ result }) => result === 'broken');
   // What the checker could not decide is not a pass, and neither is a bound that was not tried or decided.
   const isOpen = run.unbounded.length > 0 || bounds?.some(({ result }) => result === 'undecided');
   const isDecided = check.result !== 'unknown' && isOpen !== true;
-  const held = isDecided && rulings.some(({ result }) => result === 'held');
+  const held = isDecided && general;
   const windows: Window[] = faults.map(({ window }) => window);
   const results = history.map(({ output }) => output?.result ?? 'unknown');
   return {
@@ -234,6 +240,7 @@ export function summarize(run: ChaosRun): ChaosSummary {
     replicationFactor: options.replicationFactor,
     rulings,
     ...(bounds && { bounds }),
+    ...(certificates && { certificates }),
     totals: {
       operations: history.length,
       succeeded: results.filter((result) => result === 'ok').length,

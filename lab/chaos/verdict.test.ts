@@ -1,7 +1,8 @@
 /** What is concluded from evidence: nothing is held that nothing could have broken. */
 import { describe, expect, it } from 'vitest';
+import type { ErrorCode } from '#src/common/errors.ts';
 import type { KeyReport } from '../check/key-check.ts';
-import { type Evidence, type FaultFacts, type Ruling, ruleOn } from './verdict.ts';
+import { type Evidence, type FaultFacts, type Ruling, ruleOn, ruleOnSecurity } from './verdict.ts';
 
 const KEY: KeyReport = { keyspace: '', key: 'k', result: 'ok', operations: 100, steps: 1, elapsedMs: 1 };
 
@@ -142,4 +143,16 @@ describe('a verdict', () => {
     expect(open).toContain('3 partitions could not be compared');
     expect(open).not.toContain('equal');
   });
+});
+
+it('breaks the ruling on a secure cluster for a missed renewal, and for an operation that was turned away', () => {
+  const facts = { renewals: 2, takenUp: 8, missed: [] };
+  const ended = (code: ErrorCode) => ({ key: 'k', output: { result: 'not_applied', code } }) as const;
+  expect(ruleOnSecurity(facts, [ended('UNAVAILABLE')]).result).toBe('held');
+  expect(ruleOnSecurity({ ...facts, takenUp: 0 }, []).result).toBe('not exercised');
+  expect(ruleOnSecurity({ ...facts, missed: ['n1 is late'] }, [])).toMatchObject({
+    result: 'broken',
+    reason: 'n1 is late',
+  });
+  expect(ruleOnSecurity(facts, [ended('UNAUTHENTICATED')]).result).toBe('broken');
 });

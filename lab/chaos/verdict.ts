@@ -3,7 +3,9 @@
  * in the run could have broken, and of what could not be decided. Never a pass by silence.
  * INVARIANT: `broken` exactly if there is a breach of that guarantee.
  */
+import type { HistoryEvent } from '#src/common/history.ts';
 import type { CheckReport } from '../check/index.ts';
+import type { RenewalFacts } from './cluster/index.ts';
 import type { Breach, Guarantee } from './workload/index.ts';
 
 /** What is known of one injected fault. */
@@ -56,8 +58,8 @@ export interface Ruling {
   readonly breaches: readonly Breach[];
 }
 
-/** Bounds are ruled on in bounds.ts, and only where the cluster has some. */
-export type General = Exclude<Guarantee, 'bounds'>;
+/** Bounds are ruled on in bounds.ts, and only where the cluster has some; security only where it is secure. */
+export type General = Exclude<Guarantee, 'bounds' | 'secure'>;
 
 const TITLES: Readonly<Record<General, string>> = {
   G1: 'Durability',
@@ -213,4 +215,32 @@ export function ruleOn(all: Evidence): Ruling[] {
       return { guarantee, title, result: 'not exercised' as const, reason: exercise.not, breaches };
     return { guarantee, title, result: 'held' as const, reason: exercise.by, breaches };
   });
+}
+
+/** What the user of the workloads must never be told, whatever fault is on. */
+const TURNED_AWAY: readonly string[] = ['UNAUTHENTICATED', 'PERMISSION_DENIED', 'TLS_FAILED'];
+
+/** Returns the ruling on a secure cluster: every process has taken up every renewal, and no operation was turned away. */
+export function ruleOnSecurity(
+  facts: RenewalFacts,
+  history: readonly Pick<HistoryEvent, 'key' | 'output'>[],
+): Ruling {
+  const about = { guarantee: 'secure', title: 'Certificates and rights' } as const;
+  const { guarantee } = about;
+  const breaches: Breach[] = facts.missed.map((text) => ({ guarantee, key: null, text }));
+  for (const code of TURNED_AWAY) {
+    const met = history.filter(({ output }) => output?.code === code);
+    if (met.length > 0)
+      breaches.push({
+        guarantee,
+        key: met[0]!.key,
+        text: `${of(met.length, 'operations')} ended with ${code}`,
+      });
+  }
+  if (breaches.length > 0) return { ...about, result: 'broken', reason: breaches[0]!.text, breaches };
+  if (facts.takenUp === 0)
+    return { ...about, result: 'not exercised', reason: 'no process has lived through a renewal', breaches };
+  const taken = `taken up ${of(facts.takenUp, 'times')} without a restart`;
+  const reason = `${of(facts.renewals, 'renewals')} of all certificates, ${taken}; nobody was turned away`;
+  return { ...about, result: 'held', reason, breaches };
 }

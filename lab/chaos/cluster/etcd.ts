@@ -9,8 +9,11 @@ import { closeSync, openSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { certificateFiles } from '#src/common/disk/certificate-files.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import type { PartitionRecord } from '#src/common/topology.ts';
+import type { Authority } from './authority.ts';
+import { askHttp } from './http.ts';
 import { eventually, STEP_MS } from './process.ts';
 
 const ASK_MS = 1_000;
@@ -42,6 +45,15 @@ function environment(): NodeJS.ProcessEnv {
   return Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('ETCD_')));
 }
 
+/** Returns the flags with which a member shows its certificate, and demands one, of clients and of the others. */
+function tlsFlags({ directory }: Authority, name: string): string[] {
+  const { ca, cert, key } = certificateFiles(directory, 'etcd', name);
+  return ['--', '--peer-'].flatMap((side) => [
+    ...[`${side}cert-file`, cert, `${side}key-file`, key],
+    ...[`${side}trusted-ca-file`, ca, `${side}client-cert-auth`],
+  ]);
+}
+
 /** One process of etcd. */
 export class EtcdMember {
   readonly name: string;
@@ -54,18 +66,39 @@ export class EtcdMember {
   /** Told how it has ended, if it was not asked to. */
   onOwnEnd: (how: string) => void = () => {};
   readonly #peerAddress: string;
+  readonly #authority: Authority | null;
   #child: ChildProcess | null = null;
 
-  constructor(place: MemberPlace, all: readonly MemberPlace[], directory: string) {
+  constructor(
+    place: MemberPlace,
+    all: readonly MemberPlace[],
+    directory: string,
+    authority: Authority | null,
+  ) {
+    this.#authority = authority;
     this.name = place.name;
     this.address = place.address;
     this.data = join(directory, place.name);
     this.#peerAddress = place.peerAddress;
     this.identity = [
       ...['--name', this.name, '--data-dir', this.data],
-      ...['--initial-advertise-peer-urls', `http://${place.doorAddress}`],
-      ...['--initial-cluster', all.map(({ name, doorAddress }) => `${name}=http://${doorAddress}`).join(',')],
+      ...['--initial-advertise-peer-urls', this.#urlOf(place.doorAddress)],
+      ...[
+        '--initial-cluster',
+        all.map(({ name, doorAddress }) => `${name}=${this.#urlOf(doorAddress)}`).join(','),
+      ],
     ];
+  }
+
+  #urlOf(address: string): string {
+    return `http${this.#authority === null ? '' : 's'}://${address}`;
+  }
+
+  /** The flags with which `etcdctl` reaches it. */
+  get endpoint(): string[] {
+    const files = this.#authority?.files;
+    const tls = files ? ['--cacert', files.ca, '--cert', files.cert, '--key', files.key] : [];
+    return ['--endpoints', this.#urlOf(this.address), ...tls];
   }
 
   /** 0 while it does not run. */
@@ -76,10 +109,11 @@ export class EtcdMember {
   /** Starts it unless it runs. It answers once it has a quorum. */
   start(): void {
     if (this.#child !== null) return;
-    const url = `http://${this.address}`;
+    const url = this.#urlOf(this.address);
     const args = [
-      ...[...this.identity, '--listen-peer-urls', `http://${this.#peerAddress}`],
+      ...[...this.identity, '--listen-peer-urls', this.#urlOf(this.#peerAddress)],
       ...['--listen-client-urls', url, '--advertise-client-urls', url, '--logger', 'zap'],
+      ...(this.#authority === null ? [] : tlsFlags(this.#authority, this.name)),
     ];
     const log = openSync(`${this.data}.log`, 'a');
     // Not in the group that a Ctrl-C is sent to.
@@ -134,14 +168,9 @@ export class EtcdMember {
 
   async #ask<T>(call: string, request: object, timeoutMs = ASK_MS): Promise<T | null> {
     try {
-      const options = {
-        method: 'POST',
-        body: JSON.stringify(request),
-        signal: AbortSignal.timeout(timeoutMs),
-      };
-      const response = await fetch(`http://${this.address}/v3/${call}`, options);
-      const answer = (await response.json()) as T;
-      return response.ok ? answer : null;
+      const question = { agent: this.#authority?.agent ?? null, timeoutMs, body: JSON.stringify(request) };
+      const { ok, text } = await askHttp(this.address, `/v3/${call}`, question);
+      return ok ? (JSON.parse(text) as T) : null;
     } catch {
       return null;
     }

@@ -6,6 +6,7 @@ export { processOf, whenIn } from './local-process.ts';
 export { ClusterProcess, eventually, type Launch, STEP_MS } from './process.ts';
 export { ledBy, ProcessCluster, prepareProcesses } from './process-cluster.ts';
 export { OwnRecovery, revive } from './recovery.ts';
+export { Renewals } from './renewals.ts';
 export { RunningCluster, RunningMember } from './running-cluster.ts';
 export type {
   ChaosCluster,
@@ -15,6 +16,7 @@ export type {
   FaultFamily,
   Member,
   Recovery,
+  RenewalFacts,
   Target,
 } from './target.ts';
 export { prepareZones } from './zoned-cluster.ts';

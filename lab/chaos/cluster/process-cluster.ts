@@ -8,11 +8,13 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import type { AccessOptions } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import type { Topology } from '#src/common/topology.ts';
 import type { RouterFigures } from '#src/router/index.ts';
 import { grpcConnector } from '#src/wire/dial/index.ts';
 import {
+  type Connector,
   type HashReply,
   type MovesCall,
   type MovesReply,
@@ -21,6 +23,7 @@ import {
   type ScrubReply,
   type StatusReply,
 } from '#src/wire/protocol/index.ts';
+import { Authority } from './authority.ts';
 import { leaderAmong } from './etcd.ts';
 import { missingIn } from './health.ts';
 import { everyWay, Links } from './links.ts';
@@ -52,6 +55,8 @@ export interface ClusterShape {
   readonly hosts?: (name: string) => string;
   /** Its directory is kept also when the own process is killed. */
   readonly keep?: boolean;
+  /** TLS on every connection; only on loopback. */
+  readonly secure?: boolean;
   /** Of the links' jitter. */
   readonly seed?: number;
 }
@@ -61,6 +66,16 @@ export function ledBy(topology: Topology, node: string): number[] {
   return topology.records.filter(({ leader }) => leader?.node === node).map(({ partition }) => partition);
 }
 
+/** Returns the URL of the routers at these addresses. */
+export function urlOf(addresses: readonly string[], authority: Authority | null): string {
+  return `ringkeep${authority === null ? '' : 's'}://${addresses.join(',')}`;
+}
+
+/** Returns the flags that make a node or a router secure, if there is an authority. */
+export function certsFlags(authority: Authority | null): string[] {
+  return authority === null ? [] : ['--certs', authority.directory];
+}
+
 /** What a cluster is put together from. */
 export interface ClusterParts
   extends Pick<
@@ -68,6 +83,7 @@ export interface ClusterParts
     'directory' | 'routers' | 'nodes' | 'spares' | 'links' | 'zones' | 'replicationFactor'
   > {
   readonly keep: boolean;
+  readonly authority?: Authority | null;
 }
 
 /** What a router says of itself, without asking the controller. */
@@ -90,6 +106,10 @@ export class ProcessCluster implements ChaosCluster {
   /** Null: it has none, and its router has the topology store. */
   readonly zones: Zones | null;
   readonly replicationFactor: number;
+  /** Null: it is open. */
+  readonly authority: Authority | null;
+  /** How the run itself calls. */
+  readonly connector: Connector;
   readonly #watchdog: Watchdog;
   #controller: ClusterProcess;
 
@@ -101,10 +121,13 @@ export class ProcessCluster implements ChaosCluster {
     this.links = parts.links;
     this.zones = parts.zones;
     this.replicationFactor = parts.replicationFactor;
+    this.authority = parts.authority ?? null;
+    this.connector = this.authority?.connector ?? grpcConnector;
     this.#controller = parts.routers[0]!;
     this.#watchdog = new Watchdog(parts.directory, parts.keep);
     for (const process of [...this.processes, ...this.spares, ...this.etcd])
       process.onStart = (pid) => this.#watchdog.watch(pid);
+    for (const process of [...this.processes, ...this.spares]) process.agent = this.authority?.agent ?? null;
   }
 
   /** The router that was the controller when a status was last asked for. */
@@ -119,7 +142,14 @@ export class ProcessCluster implements ChaosCluster {
 
   /** For `connect`: through a router. */
   get url(): string {
-    return `ringkeep://${this.routers.map((router) => this.#forClients(router)).join(',')}`;
+    return urlOf(
+      this.routers.map((router) => this.#forClients(router)),
+      this.authority,
+    );
+  }
+
+  get access(): AccessOptions {
+    return this.authority?.access ?? {};
   }
 
   /** For `connect` with mode `direct`, and for sessions of one's own; also of nodes that may join. */
@@ -164,7 +194,7 @@ export class ProcessCluster implements ChaosCluster {
 
   /** Asks the router for something of moves. Rejects with RingkeepError. */
   moves(call: MovesCall): Promise<MovesReply> {
-    return grpcConnector.moves(this.router.address, makeHello({ role: 'client' }), call, STATUS_TIMEOUT_MS);
+    return this.connector.moves(this.router.address, makeHello({ role: 'client' }), call, STATUS_TIMEOUT_MS);
   }
 
   /** Resolves when no moves are under way and none are to come. */
@@ -192,7 +222,7 @@ export class ProcessCluster implements ChaosCluster {
   status(from?: ClusterProcess): Promise<StatusReply> {
     if (from === undefined && this.routers.length > 1) return this.#statusOfRouters();
     const { address } = from ?? this.router;
-    return grpcConnector.adminStatus(address, makeHello({ role: 'client' }), STATUS_TIMEOUT_MS);
+    return this.connector.adminStatus(address, makeHello({ role: 'client' }), STATUS_TIMEOUT_MS);
   }
 
   async #statusOfRouters(): Promise<StatusReply> {
@@ -209,7 +239,11 @@ export class ProcessCluster implements ChaosCluster {
 
   /** Asks a router as another router would, so that it answers for itself. Rejects with RingkeepError. */
   async viewOf({ address }: ClusterProcess): Promise<RouterView> {
-    const status = await grpcConnector.adminStatus(address, makeHello({ role: 'router' }), STATUS_TIMEOUT_MS);
+    const status = await this.connector.adminStatus(
+      address,
+      makeHello({ role: 'router' }),
+      STATUS_TIMEOUT_MS,
+    );
     const figures = JSON.parse(status.json) as RouterFigures;
     const isController = figures.routers.some(({ id, controller }) => controller && id === figures.id);
     return { ...figures, isController, status };
@@ -226,7 +260,7 @@ export class ProcessCluster implements ChaosCluster {
   /** The protocol version that a process speaks with this one, as its welcome says. Rejects with RingkeepError. */
   protocolOf({ address }: ClusterProcess): Promise<number> {
     return new Promise((resolve, reject) => {
-      const session = grpcConnector.openStream(address, makeHello({ role: 'client' }), {
+      const session = this.connector.openStream(address, makeHello({ role: 'client' }), {
         onWelcome: ({ protocol }) => {
           resolve(protocol);
           session.close();
@@ -239,7 +273,7 @@ export class ProcessCluster implements ChaosCluster {
   }
 
   hash(node: ClusterProcess, partition: number): Promise<HashReply> {
-    return grpcConnector.hashPartition(
+    return this.connector.hashPartition(
       node.address,
       makeHello({ role: 'client' }),
       partition,
@@ -249,7 +283,7 @@ export class ProcessCluster implements ChaosCluster {
 
   /** Begins a scrub of all partitions, or tells how one stands, as the router knows. */
   scrub(order: ScrubOrder): Promise<ScrubReply> {
-    return grpcConnector.scrub(this.router.address, makeHello({ role: 'client' }), order, STATUS_TIMEOUT_MS);
+    return this.connector.scrub(this.router.address, makeHello({ role: 'client' }), order, STATUS_TIMEOUT_MS);
   }
 
   async topology(): Promise<Topology> {
@@ -328,6 +362,7 @@ export class ProcessCluster implements ChaosCluster {
     await Promise.all(this.processes.map((process) => process.kill('SIGKILL')));
     await this.zones?.stop();
     this.links?.close();
+    this.authority?.agent.destroy();
     this.#watchdog.release();
     if (!keep) await rm(this.directory, { recursive: true, force: true });
   }
@@ -343,7 +378,6 @@ export async function prepareProcesses(shape: ClusterShape = {}): Promise<Proces
   const names = [ROUTER, ...Array.from({ length: nodes + spares }, (_, at) => `n${at + 1}`)];
   const { hosts = () => HOST } = shape;
   const endpoints = names.map((name, at) => ({ name, address: `${hosts(name)}:${[...ports][at]}` }));
-  const common = shape.hosts === undefined ? HTTP : [...HTTP, '--insecure'];
   const links =
     linkPorts === 0
       ? null
@@ -354,15 +388,24 @@ export async function prepareProcesses(shape: ClusterShape = {}): Promise<Proces
     links === null ? [] : names.filter((name) => name !== from && name !== ROUTER);
   const peers = (from: string): string[] =>
     others(from).flatMap((name) => ['--peer', `${name}=${dialled(from, name)}`]);
-  // The last of what can fail: nothing is left behind then.
   const directory = await mkdtemp(join(tmpdir(), 'ringkeep-chaos-'));
+  const holders = names.map((name) => ({ role: name === ROUTER ? 'router' : 'node', name }) as const);
+  let authority: Authority | null = null;
+  try {
+    if (shape.secure === true) authority = await Authority.create(directory, holders);
+  } catch (error) {
+    links?.close();
+    await rm(directory, { recursive: true, force: true });
+    throw error;
+  }
+  const common = [...HTTP, ...(shape.hosts === undefined ? [] : ['--insecure']), ...certsFlags(authority)];
   const router = new ClusterProcess(ROUTER, endpoints[0]!.address, directory, [
     ...['router', ...common, '--initial-nodes', `${nodes}`, '--partitions', `${partitions}`],
     ...['--replication-factor', `${replicationFactor}`, ...peers(ROUTER), ...(shape.routerFlags ?? [])],
   ]);
   const members = names.slice(1).map((name, at) => {
     const router = dialled(name, ROUTER);
-    const way = at < nodes ? ['--router', router] : ['--join', `ringkeep://${router}`];
+    const way = at < nodes ? ['--router', router] : ['--join', urlOf([router], authority)];
     const flags = ['node', ...common, '--id', name, ...way, ...peers(name)];
     return new ClusterProcess(name, endpoints[at + 1]!.address, directory, [
       ...flags,
@@ -371,6 +414,6 @@ export async function prepareProcesses(shape: ClusterShape = {}): Promise<Proces
   });
   return new ProcessCluster({
     ...{ directory, routers: [router], nodes: members.slice(0, nodes), spares: members.slice(nodes) },
-    ...{ links, zones: null, replicationFactor, keep: shape.keep === true },
+    ...{ links, zones: null, replicationFactor, keep: shape.keep === true, authority },
   });
 }

@@ -7,11 +7,13 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, openSync } from 'node:fs';
 import { readFile, rm } from 'node:fs/promises';
+import type { Agent } from 'node:https';
 import { createRequire } from 'node:module';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '#src/common/errors.ts';
+import { askHttp, type Page } from './http.ts';
 
 /** Found by the package's name: this file lies deeper in the build than in the sources. */
 const PROGRAM = join(createRequire(import.meta.url).resolve('ringkeep/package.json'), '../bin/ringkeep.js');
@@ -89,6 +91,8 @@ export class ClusterProcess {
   onOwnEnd: (how: string) => void = () => {};
   /** HOST:PORT of its metrics, of its last life; null: it has none. */
   http: string | null = null;
+  /** How they are asked for; null: in plain text. */
+  agent: Agent | null = null;
   /** It is started in a session of its own. */
   isDetached = false;
   readonly #args: readonly string[];
@@ -175,6 +179,11 @@ export class ClusterProcess {
         resolve();
       });
     }).finally(() => clearTimeout(late ?? undefined));
+  }
+
+  /** Asks its HTTP port. Rejects with the error of the system. */
+  page(path: '/metrics' | '/healthz', timeoutMs: number): Promise<Page> {
+    return askHttp(`${this.http}`, path, { agent: this.agent, timeoutMs });
   }
 
   /** Sends a signal without waiting for anything. */

@@ -5,10 +5,13 @@
  * ended is only ended where faults that do so were asked for.
  */
 import { setTimeout as delay } from 'node:timers/promises';
+import type { Reach } from '#src/cli/shared/index.ts';
+import type { AccessOptions } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import type { NodeRecord, Topology } from '#src/common/topology.ts';
-import { formatAddress, grpcConnector, parseClusterUrl } from '#src/wire/dial/index.ts';
+import { formatAddress, parseClusterUrl } from '#src/wire/dial/index.ts';
 import {
+  type Connector,
   makeHello,
   type ReplicaReport,
   type ScrubOrder,
@@ -87,6 +90,7 @@ export class RunningMember implements Member {
 /** See the top of this file. */
 export class RunningCluster implements ChaosCluster {
   readonly url: string;
+  readonly access: AccessOptions;
   readonly router: RunningMember;
   readonly nodes: readonly RunningMember[];
   /** Routers that the URL names. */
@@ -95,10 +99,17 @@ export class RunningCluster implements ChaosCluster {
   readonly nodeAddresses: readonly string[];
   readonly oneMachine: boolean;
   readonly #clusterId: string;
+  readonly #connector: Connector;
   #guard: PauseGuard | null = null;
 
-  private constructor(url: string, addresses: readonly string[], first: Attached) {
+  private constructor(
+    { url, access }: Pick<Reach, 'url' | 'access'>,
+    addresses: readonly string[],
+    first: Attached,
+  ) {
     this.url = url;
+    this.access = access;
+    this.#connector = first.connector;
     this.addresses = addresses;
     this.#clusterId = first.topology.clusterId;
     this.router = first.router;
@@ -111,9 +122,9 @@ export class RunningCluster implements ChaosCluster {
    * Finds a cluster and its processes. Rejects with RingkeepError: UNAVAILABLE where nobody answers, INVALID_ARGUMENT where no router
    * does, NOT_READY before the cluster is formed.
    */
-  static async attach(url: string): Promise<RunningCluster> {
+  static async attach({ url, access, connector }: Reach): Promise<RunningCluster> {
     const addresses = parseClusterUrl(url).map(formatAddress);
-    const { status, address } = await askRouters(addresses, '');
+    const { status, address } = await askRouters(connector, addresses, '');
     const { topology } = status;
     if (topology === null || topology.partitions === 0 || topology.records.length === 0)
       throw new RingkeepError('NOT_READY', `the cluster at ${address} is not formed yet`);
@@ -122,11 +133,11 @@ export class RunningCluster implements ChaosCluster {
     await router.follow(`${figures.pid}`, figures.pid, [address]);
     const nodes = topology.nodes.map(({ id, clientAddress }) => new RunningMember(id, 'node', clientAddress));
     const reached = await Promise.all(
-      topology.nodes.map((record) => nodeStatus(record, topology.clusterId).catch(() => null)),
+      topology.nodes.map((record) => nodeStatus(connector, record, topology.clusterId).catch(() => null)),
     );
     for (const [at, record] of topology.nodes.entries()) await followNode(nodes[at]!, record);
-    const found = { topology, router, nodes, reached: reached.every((reply) => reply !== null) };
-    return new RunningCluster(url, addresses, found);
+    const found = { connector, topology, router, nodes, reached: reached.every((reply) => reply !== null) };
+    return new RunningCluster({ url, access }, addresses, found);
   }
 
   get processes(): readonly RunningMember[] {
@@ -134,7 +145,7 @@ export class RunningCluster implements ChaosCluster {
   }
 
   async status(): Promise<StatusReply> {
-    return (await askRouters(this.addresses, this.#clusterId)).status;
+    return (await askRouters(this.#connector, this.addresses, this.#clusterId)).status;
   }
 
   async topology(): Promise<Topology> {
@@ -146,12 +157,12 @@ export class RunningCluster implements ChaosCluster {
   /** Begins a scrub of all partitions, or tells how one stands. */
   scrub(order: ScrubOrder): Promise<ScrubReply> {
     const hello = makeHello({ role: 'client', clusterId: this.#clusterId });
-    return grpcConnector.scrub(this.router.address, hello, order, STATUS_TIMEOUT_MS);
+    return this.#connector.scrub(this.router.address, hello, order, STATUS_TIMEOUT_MS);
   }
 
   /** Takes in which processes there are now. */
   async refresh(): Promise<Topology> {
-    const { status, address } = await askRouters(this.addresses, this.#clusterId);
+    const { status, address } = await askRouters(this.#connector, this.addresses, this.#clusterId);
     const figures = routerPart(status)!;
     await this.router.follow(`${figures.pid}`, figures.pid, [address]);
     const { topology } = status;
@@ -189,7 +200,7 @@ export class RunningCluster implements ChaosCluster {
 
   async #reports(topology: Topology): Promise<Map<string, ReplicaReport>> {
     const replies = await Promise.all(
-      topology.nodes.map((record) => nodeStatus(record, this.#clusterId).catch(() => null)),
+      topology.nodes.map((record) => nodeStatus(this.#connector, record, this.#clusterId).catch(() => null)),
     );
     return new Map(
       replies.flatMap((reply) => reply?.replicas ?? []).map((report) => [report.replica, report]),
@@ -257,6 +268,7 @@ export class RunningCluster implements ChaosCluster {
 
 /** What was found where a cluster answers. */
 interface Attached {
+  readonly connector: Connector;
   readonly topology: Topology;
   readonly router: RunningMember;
   readonly nodes: readonly RunningMember[];
@@ -269,9 +281,13 @@ function followNode(node: RunningMember, record: NodeRecord): Promise<void> {
   return node.follow(record.run, record.pid, [record.address, record.clientAddress]);
 }
 
-function nodeStatus({ id, clientAddress }: NodeRecord, clusterId: string): Promise<StatusReply> {
+function nodeStatus(
+  connector: Connector,
+  { id, clientAddress }: NodeRecord,
+  clusterId: string,
+): Promise<StatusReply> {
   const hello = makeHello({ role: 'client', clusterId, expectedNode: id });
-  return grpcConnector.adminStatus(clientAddress, hello, STATUS_TIMEOUT_MS);
+  return connector.adminStatus(clientAddress, hello, STATUS_TIMEOUT_MS);
 }
 
 /** Returns what a router tells of itself; null: it is none. */
@@ -282,6 +298,7 @@ function routerPart({ json }: StatusReply): RouterPart | null {
 
 /** Asks one router after the other for its status. Rejects with the last RingkeepError. */
 async function askRouters(
+  connector: Connector,
   addresses: readonly string[],
   clusterId: string,
 ): Promise<{ readonly status: StatusReply; readonly address: string }> {
@@ -289,7 +306,7 @@ async function askRouters(
   for (const address of addresses) {
     try {
       const hello = makeHello({ role: 'client', clusterId });
-      const status = await grpcConnector.adminStatus(address, hello, STATUS_TIMEOUT_MS);
+      const status = await connector.adminStatus(address, hello, STATUS_TIMEOUT_MS);
       if (routerPart(status) !== null) return { status, address };
       failure = new RingkeepError('INVALID_ARGUMENT', `${address} is a node; name the router`);
     } catch (error) {

@@ -3,6 +3,7 @@
  * else's that runs already (running-cluster.ts). Faults ask for the kind of cluster that they can be made in (fault.ts).
  * What is not to be had of a cluster is null here, so that nothing is claimed of it.
  */
+import type { AccessOptions } from '#src/client/index.ts';
 import type { Topology } from '#src/common/topology.ts';
 
 /** A process of a cluster. */
@@ -22,8 +23,10 @@ export interface Journal {
 
 /** A cluster, as far as workloads and figures must know it. */
 export interface ChaosCluster {
-  /** For `connect`: through the router. */
+  /** For `connect`: through the router. It has no credentials. */
   readonly url: string;
+  /** What clients connect with; known once the target has begun. */
+  readonly access: AccessOptions;
   readonly router: Member;
   readonly nodes: readonly Member[];
   /** Those that clients reach. */
@@ -94,6 +97,16 @@ export interface Comparison {
   readonly open: number;
 }
 
+/** What became of renewed certificates. */
+export interface RenewalFacts {
+  /** How often all of them were signed anew. */
+  readonly renewals: number;
+  /** How often a process has shown its new one without a restart. */
+  readonly takenUp: number;
+  /** Who has not, for people. */
+  readonly missed: readonly string[];
+}
+
 /** A cluster, and what a run may do with it. */
 export interface Target<C extends ChaosCluster> {
   readonly cluster: C;
@@ -107,6 +120,8 @@ export interface Target<C extends ChaosCluster> {
   begin(): Promise<void>;
   /** Takes away what faults may have left between the processes. */
   heal(): void;
+  /** Renews certificates no more, and resolves with what became of them. Absent or null: it has renewed none. */
+  endRenewals?(): Promise<RenewalFacts | null>;
   /** Compares all replicas. The load has ended. `keys`: in which to look for what differs. */
   compare(keys: Iterable<string>): Promise<Comparison>;
   /**

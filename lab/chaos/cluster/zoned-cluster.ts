@@ -11,11 +11,12 @@ import type { Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseAddress } from '#src/wire/dial/index.ts';
+import { Authority } from './authority.ts';
 import { EtcdMember, type MemberPlace, requireEtcd } from './etcd.ts';
 import { type Endpoint, everyWay, Links, type Way } from './links.ts';
 import { openDoor } from './peer-door.ts';
 import { ClusterProcess, freePort, HOST } from './process.ts';
-import { type ClusterShape, HTTP, ProcessCluster } from './process-cluster.ts';
+import { type ClusterShape, certsFlags, HTTP, ProcessCluster, urlOf } from './process-cluster.ts';
 import { CLIENTS, type ZoneParts, Zones } from './zones.ts';
 
 const ZONES = ['a', 'b', 'c'];
@@ -23,7 +24,7 @@ const ROUTERS = 2;
 
 /** What of such a cluster may be chosen. It begins with one node in each zone, and each of them votes on every partition. */
 export type ZonedShape = Required<
-  Pick<ClusterShape, 'spares' | 'partitions' | 'nodeFlags' | 'keep' | 'seed'>
+  Pick<ClusterShape, 'spares' | 'partitions' | 'nodeFlags' | 'keep' | 'seed' | 'secure'>
 > & {
   /** Clients go through proxies too. That is most of this program's work, and slows them, so only where they are to be cut off. */
   readonly cutsClients: boolean;
@@ -58,11 +59,20 @@ async function layOut(nodes: number): Promise<Layout> {
   return { routers: await some('r', ROUTERS), nodes: await some('n', nodes), members, port };
 }
 
+function authorityOf({ routers, nodes, members }: Layout, directory: string): Promise<Authority> {
+  return Authority.create(directory, [
+    ...routers.map(({ name }) => ({ role: 'router', name }) as const),
+    ...nodes.map(({ name }) => ({ role: 'node', name }) as const),
+    ...members.map(({ name }) => ({ role: 'etcd', name }) as const),
+  ]);
+}
+
 /** Opens all links; if one fails, none stays open. */
 async function connect(
   layout: Layout,
   directory: string,
   { seed, cutsClients }: ZonedShape,
+  authority: Authority | null,
 ): Promise<ZoneParts> {
   const { routers, nodes, members } = layout;
   const opened: { close(): void }[] = [];
@@ -77,7 +87,7 @@ async function connect(
   const ofClients = cutsClients ? servers.map(({ name }) => ({ from: CLIENTS, to: name })) : [];
   const toEtcd = routers.flatMap((router) => members.map(({ name }) => ({ from: router.name, to: name })));
   const asPeers = members.map(({ name, peerAddress }) => ({ name, address: peerAddress }));
-  const etcd = members.map((place) => new EtcdMember(place, members, directory));
+  const etcd = members.map((place) => new EtcdMember(place, members, directory, authority));
   const zoneOf = new Map(
     [routers, nodes, members].flatMap((kind) =>
       kind.map(({ name }, at) => [name, ZONES[at % ZONES.length]!]),
@@ -106,15 +116,17 @@ export async function prepareZones(shape: ZonedShape): Promise<ProcessCluster> {
   const size = ZONES.length;
   const layout = await layOut(size + shape.spares);
   const directory = await mkdtemp(join(tmpdir(), 'ringkeep-chaos-'));
-  const parts = await connect(layout, directory, shape).catch(async (error: unknown) => {
+  const giveUp = async (error: unknown): Promise<never> => {
     await rm(directory, { recursive: true, force: true });
     throw error;
-  });
+  };
+  const authority = shape.secure ? await authorityOf(layout, directory).catch(giveUp) : null;
+  const parts = await connect(layout, directory, shape, authority).catch(giveUp);
   const { inner, outer, zoneOf } = parts;
   const make = (role: string, { name, address }: Endpoint, flags: readonly string[]): ClusterProcess => {
     const others = [...layout.routers, ...layout.nodes].filter((other) => other.name !== name);
     const process = new ClusterProcess(name, address, directory, [
-      ...[role, ...HTTP, '--id', name, '--zone', zoneOf.get(name)!],
+      ...[role, ...HTTP, ...certsFlags(authority), '--id', name, '--zone', zoneOf.get(name)!],
       ...(shape.cutsClients ? ['--advertise-client', outer.address(CLIENTS, name)] : []),
       ...others.flatMap((other) => ['--peer', `${other.name}=${inner.address(name, other.name)}`]),
       ...flags,
@@ -126,18 +138,22 @@ export async function prepareZones(shape: ZonedShape): Promise<ProcessCluster> {
   const routers = layout.routers.map((router) => {
     const members = layout.members.map(({ name }) => outer.address(router.name, name));
     return make('router', router, [
-      ...['--topology', `etcd://${members.join(',')}`, '--initial-nodes', `${size}`],
+      ...[
+        '--topology',
+        `etcd${authority === null ? '' : 's'}://${members.join(',')}`,
+        '--initial-nodes',
+        `${size}`,
+      ],
       ...['--partitions', `${shape.partitions}`, '--replication-factor', `${size}`],
     ]);
   });
   const nodes = layout.nodes.map((node, at) => {
     const ways = layout.routers.map(({ name }) => inner.address(node.name, name));
-    const how =
-      at < size ? ways.flatMap((way) => ['--router', way]) : ['--join', `ringkeep://${ways.join(',')}`];
+    const how = at < size ? ways.flatMap((way) => ['--router', way]) : ['--join', urlOf(ways, authority)];
     return make('node', node, [...how, ...shape.nodeFlags]);
   });
   return new ProcessCluster({
     ...{ directory, routers, nodes: nodes.slice(0, size), spares: nodes.slice(size) },
-    ...{ links: inner, zones: new Zones(parts), replicationFactor: size, keep: shape.keep },
+    ...{ links: inner, zones: new Zones(parts), replicationFactor: size, keep: shape.keep, authority },
   });
 }

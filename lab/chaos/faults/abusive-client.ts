@@ -5,16 +5,18 @@
  *
  * `flood` sends writes and ignores credit and retry-after; only the transport holds it back. `slow-reader` asks for long values and
  * never reads an answer. `half-open` opens connections, says the beginning of something, and nothing more. It says on stdout, one
- * line of JSON each, when that has shown an effect and, once its stdin has ended, what it was told.
+ * line of JSON each, when that has shown an effect and, once its stdin has ended, what it was told. It signs in as the workloads do.
  */
 import { randomBytes } from 'node:crypto';
 import { connect as connectHttp2 } from 'node:http2';
 import { connect as connectTcp } from 'node:net';
 import { setPriority } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
+import { connect as connectTls } from 'node:tls';
+import { credentialsOf } from '#src/client/api/index.ts';
 import { CLIENT_ID_BYTES } from '#src/common/limits.ts';
 import { methods } from '#src/wire/codecs/index.ts';
-import { grpcConnector, parseAddress } from '#src/wire/dial/index.ts';
+import { type Credentials, connectorWith, parseAddress } from '#src/wire/dial/index.ts';
 import {
   type ClientMessage,
   LINEARIZABLE_GET,
@@ -40,6 +42,9 @@ export interface AbuseReport {
 /** Key of the value that a slow reader asks for; the run writes it. */
 export const LONG_KEY = 'long value';
 
+/** Holds the options of `connect` for a secure cluster, as JSON: a command line can be read by all. */
+export const ACCESS_VARIABLE = 'RINGKEEP_CHAOS_ACCESS';
+
 const BURST = 2_048;
 const VALUE = randomBytes(1_024);
 const KEYS_KEPT = 200;
@@ -52,6 +57,7 @@ let refused = 0;
 let wrong = 0;
 const refusedKeys: string[] = [];
 let keyspace = '';
+let credentials: Credentials | null = null;
 
 function say(event: object): void {
   process.stdout.write(`${JSON.stringify(event)}\n`);
@@ -74,7 +80,7 @@ class Flood {
     this.#partitions = partitions;
     this.#partition = Math.floor(Math.random() * partitions);
     const hello = makeHello({ role: 'client', clientId: randomBytes(CLIENT_ID_BYTES) });
-    this.#session = grpcConnector.openStream(address, hello, {
+    this.#session = connectorWith(credentials).openStream(address, hello, {
       onWelcome: () => {},
       onReplies: (replies) => {
         for (const reply of replies) this.#take(reply);
@@ -141,18 +147,29 @@ function frame(message: Partial<ClientMessage>): Buffer {
   return Buffer.concat([head, bytes]);
 }
 
+/** What `tls.connect` needs beside the address. */
+function trust({ context, servername }: Credentials) {
+  return { secureContext: context(), ...(servername !== undefined && { servername }) };
+}
+
 /** Asks for a long value again and again on a bare HTTP/2 stream that is never read: a gRPC client would take in what comes. */
-function readNothing(address: string): void {
-  const session = connectHttp2(`http://${address}`);
+async function readNothing(address: string): Promise<void> {
+  const authorization = await credentials?.authorization?.();
+  const session = credentials
+    ? connectHttp2(`https://${address}`, trust(credentials))
+    : connectHttp2(`http://${address}`);
   session.on('error', () => {});
   const head = {
     ':method': 'POST',
     ':path': methods.session.path,
     'content-type': 'application/grpc',
     te: 'trailers',
+    ...(authorization !== undefined && { authorization }),
   };
   const stream = session.request(head);
   stream.on('error', () => {});
+  // A status in the place of answers: it was not let in.
+  stream.on('response', (headers) => 'grpc-status' in headers && stream.destroy());
   stream.pause();
   const key = Buffer.from(LONG_KEY);
   let nextId = 1;
@@ -169,13 +186,18 @@ function readNothing(address: string): void {
 /** The beginnings of what clients say: nothing, a part of the preface of HTTP/2, a part of a frame after it. */
 const BEGINNINGS = ['', 'PRI * HTTP/2', 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0', 'GET / HTTP/1.1\r\nHost:'];
 
+/** The head of a record of TLS, and a part of the hello that it announces. */
+const HALF_HANDSHAKE = '\x16\x03\x01\x02\0\x01\0\x01';
+
+/** At a secure port half of the connections stop within the handshake, the others behind it. */
 function sayBeginnings(address: string): void {
   let connected = 0;
   for (let number = 0; number < CONNECTIONS; number += 1) {
-    const socket = connectTcp(parseAddress(address));
+    const tls = credentials !== null && number < CONNECTIONS / 2 ? trust(credentials) : null;
+    const socket = tls ? connectTls({ ...parseAddress(address), ...tls }) : connectTcp(parseAddress(address));
     socket.on('error', () => {});
-    socket.on('connect', () => {
-      socket.write(BEGINNINGS[number % BEGINNINGS.length]!);
+    socket.on(tls ? 'secureConnect' : 'connect', () => {
+      socket.write(credentials !== null && !tls ? HALF_HANDSHAKE : BEGINNINGS[number % BEGINNINGS.length]!);
       sent += 1;
       connected += 1;
       if (connected === CONNECTIONS)
@@ -186,10 +208,11 @@ function sayBeginnings(address: string): void {
 
 function main([mode = '', address = '', partitions = '1', space = '']: readonly string[]): void {
   keyspace = space;
+  credentials = credentialsOf(undefined, JSON.parse(process.env[ACCESS_VARIABLE] ?? '{}'));
   // Stands for a machine of its own: what is to be seen is the servers' part, not that of the processor.
   setPriority(19);
   if (mode === 'flood') void new Flood(address, Number(partitions)).run();
-  else if (mode === 'slow-reader') for (let number = 0; number < 4; number += 1) readNothing(address);
+  else if (mode === 'slow-reader') for (let number = 0; number < 4; number += 1) void readNothing(address);
   else sayBeginnings(address);
   process.stdin.resume();
   process.stdin.on('end', () => {

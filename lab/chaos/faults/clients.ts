@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { RingkeepError } from '#src/common/errors.ts';
 import type { ChaosCluster } from '../cluster/index.ts';
-import type { AbuseReport } from './abusive-client.ts';
+import { type AbuseReport, ACCESS_VARIABLE } from './abusive-client.ts';
 import {
   type AbuseFacts,
   type ActiveFault,
@@ -53,6 +53,7 @@ function start(context: FaultContext<ChaosCluster>, mode: string): ActiveFault {
   const server = mode === 'flood' ? cluster.router : pick(random, cluster.processes);
   const child = spawn(process.execPath, [PROGRAM, mode, server.address, `${partitions}`, keyspace], {
     stdio: ['pipe', 'pipe', 'ignore'],
+    env: { ...process.env, [ACCESS_VARIABLE]: JSON.stringify(cluster.access) },
   });
   child.stdin!.on('error', () => {});
   const confirmed = lineOf<{ text: string }>(child, 'effect', EFFECT_MS).then(({ text }) => text);

@@ -41,13 +41,12 @@ export async function clockOffsetMs(node: ClusterProcess): Promise<number> {
   let offset = 0;
   for (let times = 0; times < CLOCK_QUESTIONS && best > CLOCK_QUESTION_MS; times += 1) {
     const before = Date.now();
-    const response = await fetch(`http://${node.http}/healthz`, { signal: AbortSignal.timeout(CONFIRM_MS) });
+    const { date } = await node.page('/healthz', CONFIRM_MS);
     const after = Date.now();
-    await response.arrayBuffer();
     if (after - before >= best) continue;
     best = after - before;
     // In whole seconds, rounded down, at some moment between the two.
-    offset = Date.parse(response.headers.get('date') ?? '') + 500 - (before + after) / 2;
+    offset = date + 500 - (before + after) / 2;
   }
   return offset;
 }

@@ -77,8 +77,8 @@ const descriptors: FaultDriver = {
 
 /** The size of a process's heap and its command line. */
 async function heapOf(node: ClusterProcess): Promise<{ command: string; bytes: number }> {
-  const response = await fetch(`http://${node.http}/metrics`, { signal: AbortSignal.timeout(CONFIRM_MS) });
-  const bytes = Number(/^nodejs_heap_size_total_bytes(?:\{.*\})? (\S+)/m.exec(await response.text())?.[1]);
+  const { text } = await node.page('/metrics', CONFIRM_MS);
+  const bytes = Number(/^nodejs_heap_size_total_bytes(?:\{.*\})? (\S+)/m.exec(text)?.[1]);
   return { command: (await readFile(`/proc/${node.pid}/cmdline`, 'utf8')).replaceAll('\0', ' '), bytes };
 }
 

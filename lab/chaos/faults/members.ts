@@ -6,7 +6,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '#src/common/errors.ts';
 import type { PartitionRecord } from '#src/common/topology.ts';
-import { grpcConnector, reconnecting } from '#src/wire/dial/index.ts';
+import { reconnecting } from '#src/wire/dial/index.ts';
 import { type Move, makeHello } from '#src/wire/protocol/index.ts';
 import { type ClusterProcess, eventually, type ProcessCluster } from '../cluster/index.ts';
 import { type ActiveFault, ANYWHERE, type FaultDriver, pickNode } from './fault.ts';
@@ -221,7 +221,7 @@ async function victimAt(
     met ??= there.find((one) => one?.running === true) ?? null;
   };
   const watch = reconnecting(({ up, down }) =>
-    grpcConnector.watchTopology(cluster.router.address, makeHello({ role: 'client' }), {
+    cluster.connector.watchTopology(cluster.router.address, makeHello({ role: 'client' }), {
       onTopology: (topology) => {
         up();
         for (const record of topology.records) records.set(record.partition, record);

@@ -100,10 +100,9 @@ const pause: FaultDriver = {
 };
 
 /** Resolves with how long a process takes to answer on its HTTP port. */
-async function answerMs(http: string | null): Promise<number> {
+async function answerMs(node: ClusterProcess): Promise<number> {
   const start = performance.now();
-  const response = await fetch(`http://${http}/healthz`, { signal: AbortSignal.timeout(CONFIRM_MS) });
-  await response.arrayBuffer();
+  await node.page('/healthz', CONFIRM_MS);
   return performance.now() - start;
 }
 
@@ -113,7 +112,7 @@ async function stalled(node: ClusterProcess, ended: () => boolean): Promise<stri
   while (most < STALL_MS / 3) {
     if (ended() || performance.now() > until)
       throw new RingkeepError('NOT_READY', `${node.name} answers within ${Math.round(most)} ms`);
-    most = Math.max(most, await answerMs(node.http));
+    most = Math.max(most, await answerMs(node));
     await delay(20);
   }
   return `${node.name} answers after ${Math.round(most)} ms`;

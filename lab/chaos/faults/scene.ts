@@ -8,7 +8,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '#src/common/errors.ts';
 import type { Random } from '#src/common/random.ts';
 import type { PartitionRecord } from '#src/common/topology.ts';
-import { grpcConnector, reconnecting } from '#src/wire/dial/index.ts';
+import { reconnecting } from '#src/wire/dial/index.ts';
 import { makeHello } from '#src/wire/protocol/index.ts';
 import {
   type ClusterProcess,
@@ -53,12 +53,10 @@ export function confirm(holds: boolean, otherwise: string): asserts holds {
 }
 
 /** Resolves with the value of the one series of a process that `series` matches. Fails the fault if it tells none. */
-export async function metricOf({ name, http }: ClusterProcess, series: RegExp): Promise<number> {
-  const text = await fetch(`http://${http}/metrics`, { signal: AbortSignal.timeout(STEP_MS) })
-    .then((response) => response.text())
-    .catch(() => '');
+export async function metricOf(process: ClusterProcess, series: RegExp): Promise<number> {
+  const { text } = await process.page('/metrics', STEP_MS).catch(() => ({ text: '' }));
   const line = text.split('\n').find((each) => series.test(each));
-  confirm(line !== undefined, `${name} does not tell ${series.source}`);
+  confirm(line !== undefined, `${process.name} does not tell ${series.source}`);
   return Number(line.split(' ').at(-1));
 }
 
@@ -147,7 +145,7 @@ export class Scene {
     const records = new Map<number, PartitionRecord>();
     let at: number | null = null;
     const watch = reconnecting(({ up, down }) =>
-      grpcConnector.watchTopology(witness.address, makeHello({ role: 'client' }), {
+      this.cluster.connector.watchTopology(witness.address, makeHello({ role: 'client' }), {
         onTopology: (topology) => {
           up();
           for (const record of topology.records) records.set(record.partition, record);

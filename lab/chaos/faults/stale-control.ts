@@ -157,7 +157,7 @@ async function etcdRestored(scene: Scene): Promise<Act> {
     return lines.filter(({ event }) => event === 'etcd_went_back' || event === 'store_has_forgotten').length;
   };
   const play = async (): Promise<string> => {
-    await runProgram('etcdctl', ['--endpoints', zones.etcd[0]!.address, 'snapshot', 'save', backup]);
+    await runProgram('etcdctl', [...zones.etcd[0]!.endpoint, 'snapshot', 'save', backup]);
     const old = await stored(scene);
     await changeLeaders(scene, node);
     await settle(cluster);

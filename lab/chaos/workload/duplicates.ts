@@ -8,7 +8,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { HistoryOutput } from '#src/common/history.ts';
 import { CLIENT_ID_BYTES } from '#src/common/limits.ts';
 import type { Receipt, Reply } from '#src/wire/protocol/index.ts';
-import { NodeClient } from './node-client.ts';
+import { type Asking, NodeClient } from './node-client.ts';
 import { nowUs, VERIFY_MS, type Workbench, type Workload } from './workbench.ts';
 
 const LANES = 2;
@@ -27,11 +27,11 @@ class Duplicator {
   /** Of each key's partition: a leader tells it before it opens a session for deduplication. */
   readonly #logTimes = new Map<string, number>();
 
-  readonly #keyspace: string;
+  readonly #asking: Asking;
 
-  constructor({ nodes, keyspace }: Pick<Workbench['options'], 'nodes' | 'keyspace'>) {
-    this.#addresses = nodes;
-    this.#keyspace = keyspace;
+  constructor({ options, asking }: Workbench) {
+    this.#addresses = options.nodes;
+    this.#asking = asking;
   }
 
   get name(): string {
@@ -41,7 +41,7 @@ class Duplicator {
   #session(address: string): NodeClient {
     const known = this.#sessions.get(address);
     if (known !== undefined && !known.ended) return known;
-    const fresh = new NodeClient(address, this.#keyspace, this.#clientId);
+    const fresh = new NodeClient(address, this.#asking, this.#clientId);
     this.#sessions.set(address, fresh);
     return fresh;
   }
@@ -87,7 +87,7 @@ export class Duplicates implements Workload {
     // It needs nodes that are reached from here.
     if (bench.options.nodes.length === 0) return;
     const keys = bench.keysOf('repeat', 1);
-    this.#repeaters = Array.from({ length: LANES }, () => new Duplicator(bench.options));
+    this.#repeaters = Array.from({ length: LANES }, () => new Duplicator(bench));
     for (const repeater of this.#repeaters)
       bench.lane(() => this.#step(bench, repeater, bench.pick(keys)), bench.options.paceMs * 2);
   }

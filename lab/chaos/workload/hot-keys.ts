@@ -7,6 +7,9 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '#src/common/errors.ts';
 import { VERIFY_MS, type Workbench, type Workload } from './workbench.ts';
 
+/** What its keys begin with. */
+export const HOT = 'hot';
+
 const KEYS = 3;
 const READERS = 6;
 /** The pauses of who writes and of who salts, in those of a reader. */
@@ -25,7 +28,7 @@ export class HotKeys implements Workload {
 
   start(bench: Workbench): void {
     const { paceMs } = bench.options;
-    this.#keys = bench.keysOf('hot', 1).slice(0, KEYS);
+    this.#keys = bench.keysOf(HOT, 1).slice(0, KEYS);
     for (let lane = 0; lane < READERS; lane += 1)
       bench.lane(() => bench.client(lane).get(bench.pick(this.#keys)), paceMs / 2);
     for (const [lane, key] of this.#keys.entries())

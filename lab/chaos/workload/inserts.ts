@@ -91,10 +91,9 @@ export class Inserts implements Workload {
   /** A linearizable read shows what the leader holds: here every replica shows its own bytes. */
   async #lookEverywhere(bench: Workbench): Promise<void> {
     const entries = [...this.#acknowledged].slice(-EVERYWHERE_MAX);
-    const { nodes, keyspace } = bench.options;
     const answers = await heldBy(
-      nodes,
-      keyspace,
+      bench.options.nodes,
+      bench.asking,
       entries.map(([key]) => key),
     );
     for (const [node, held] of answers.entries()) {
@@ -102,7 +101,11 @@ export class Inserts implements Workload {
         const found = held[at] ?? null;
         if (found === null || found.version === 0) continue;
         if (found.value === key && (version === 0 || found.version === version)) continue;
-        bench.breach('G8', key, `${nodes[node]} holds ${describeHeld(found)}, which nobody wrote`);
+        bench.breach(
+          'G8',
+          key,
+          `${bench.options.nodes[node]} holds ${describeHeld(found)}, which nobody wrote`,
+        );
       }
     }
   }

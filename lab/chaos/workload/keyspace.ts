@@ -3,6 +3,7 @@
  * else's cluster that is a keyspace of the run's own, so that no key of theirs is written, read or deleted.
  */
 import {
+  type AccessOptions,
   connect,
   type Entry,
   type Key,
@@ -85,8 +86,8 @@ async function emptyPartition(client: RingkeepClient, keyspace: string, partitio
 }
 
 /** Deletes all keys of a keyspace, until none is found. Rejects with RingkeepError if that is not possible. */
-export async function emptyKeyspace(url: string, keyspace: string): Promise<void> {
-  const client = connect(url, { requestTimeoutMs: TIMEOUT_MS });
+export async function emptyKeyspace(url: string, access: AccessOptions, keyspace: string): Promise<void> {
+  const client = connect(url, { ...access, requestTimeoutMs: TIMEOUT_MS });
   try {
     const partitions = await client.partitions();
     const all = Array.from({ length: partitions }, (_, partition) => partition);

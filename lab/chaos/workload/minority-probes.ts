@@ -28,10 +28,9 @@ export class MinorityProbes {
 
   constructor(bench: Workbench, nodes: readonly { readonly name: string; readonly address: string }[]) {
     this.#bench = bench;
-    const { keyspace } = bench.options;
     this.#nodes = nodes.map(({ name, address }) => ({
       node: name,
-      client: new NodeClient(address, keyspace),
+      client: new NodeClient(address, bench.asking),
     }));
     this.#lane = this.#run();
   }

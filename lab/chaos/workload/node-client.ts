@@ -7,8 +7,8 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { decodeValue } from '#src/client/calls/index.ts';
 import { CLIENT_ID_BYTES } from '#src/common/limits.ts';
 import { toJson } from '#src/common/text.ts';
-import { grpcConnector } from '#src/wire/dial/index.ts';
 import {
+  type Connector,
   LINEARIZABLE_GET,
   makeHello,
   QUORUM_GET,
@@ -32,6 +32,13 @@ export interface Held {
   readonly version: number;
 }
 
+/** How nodes are asked, and of which keys. */
+export interface Asking {
+  readonly connector: Connector;
+  /** Empty: the default one. */
+  readonly keyspace: string;
+}
+
 /** A session with one node. */
 export class NodeClient {
   /** The session is over; it does not come back. */
@@ -44,11 +51,15 @@ export class NodeClient {
 
   readonly #keyspace: string;
 
-  /** `keyspace`: of all keys; empty: the default one. `clientId`: whose writes are deduplicated together. */
-  constructor(address: string, keyspace: string, clientId: Uint8Array = randomBytes(CLIENT_ID_BYTES)) {
+  /** `clientId`: whose writes are deduplicated together. */
+  constructor(
+    address: string,
+    { connector, keyspace }: Asking,
+    clientId: Uint8Array = randomBytes(CLIENT_ID_BYTES),
+  ) {
     this.#keyspace = keyspace;
     const hello = makeHello({ role: 'client', clientId });
-    this.#session = grpcConnector.openStream(address, hello, {
+    this.#session = connector.openStream(address, hello, {
       onWelcome: () => {},
       onReplies: (replies) => {
         for (const reply of replies) this.#take(reply);
@@ -141,10 +152,10 @@ export function heldIn({ value }: Reply): Held | null {
 /** Resolves with what each of several nodes holds of each key, in the order of the nodes. */
 export async function heldBy(
   addresses: readonly string[],
-  keyspace: string,
+  asking: Asking,
   keys: readonly string[],
 ): Promise<(Held | null)[][]> {
-  const nodes = addresses.map((address) => new NodeClient(address, keyspace));
+  const nodes = addresses.map((address) => new NodeClient(address, asking));
   try {
     return await Promise.all(nodes.map((node) => node.held(keys)));
   } finally {

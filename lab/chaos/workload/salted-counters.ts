@@ -5,6 +5,9 @@
 import { RingkeepError } from '#src/common/errors.ts';
 import { VERIFY_MS, type Workbench, type Workload } from './workbench.ts';
 
+/** What its keys begin with. */
+export const SPREAD = 'spread';
+
 const KEYS = 2;
 const ADDERS = 4;
 /** The pauses of who reads and of who salts, in those of who adds. */
@@ -26,7 +29,7 @@ export class SaltedCounters implements Workload {
 
   start(bench: Workbench): void {
     const { paceMs } = bench.options;
-    const keys = bench.keysOf('spread', 1).slice(0, KEYS);
+    const keys = bench.keysOf(SPREAD, 1).slice(0, KEYS);
     for (const key of keys) this.#told.set(key, { asked: 0, acknowledged: 0, refused: 0 });
     for (let lane = 0; lane < ADDERS; lane += 1) bench.lane(() => this.#add(bench, lane, bench.pick(keys)));
     for (const [lane, read] of (['linearizable', 'quorum'] as const).entries())

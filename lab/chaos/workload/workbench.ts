@@ -4,14 +4,17 @@
  * INVARIANT: every operation is in `history`, with what its caller was told.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import { connect, type RingkeepClient } from '#src/client/index.ts';
+import { credentialsOf } from '#src/client/api/index.ts';
+import { type AccessOptions, connect, type RingkeepClient } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { partitionOf } from '#src/common/hash.ts';
 import type { HistoryEvent } from '#src/common/history.ts';
 import type { Random } from '#src/common/random.ts';
+import { connectorWith } from '#src/wire/dial/index.ts';
 import { inKeyspace, type KeyspaceClient } from './keyspace.ts';
+import type { Asking } from './node-client.ts';
 
-/** Promises of docs/GUARANTEES.md, the levels of reads of docs/CONSISTENCY.md that promise less, that faults pass, and within their bounds. */
+/** Promises of docs/GUARANTEES.md, the levels of reads of docs/CONSISTENCY.md that promise less, that faults pass, within their bounds, and that TLS is no obstacle. */
 export type Guarantee =
   | 'G1'
   | 'G2'
@@ -27,7 +30,8 @@ export type Guarantee =
   | 'stale'
   | 'ranges'
   | 'recovery'
-  | 'bounds';
+  | 'bounds'
+  | 'secure';
 
 /** Something that a guarantee rules out. */
 export interface Breach {
@@ -57,6 +61,8 @@ export const VERIFY_MS = 60_000;
 /** Where a cluster is reached, and how hard it is worked. */
 export interface WorkbenchOptions {
   readonly url: string;
+  /** What clients connect with; asked from `open` on. */
+  access(): AccessOptions;
   /** HOST:PORT of the nodes. */
   readonly nodes: readonly string[];
   readonly partitions: number;
@@ -87,6 +93,7 @@ export class Workbench {
   readonly #lanes: Promise<void>[] = [];
   readonly #recorder = (event: HistoryEvent): void =>
     void (event.op === 'watch' ? this.told : this.history).push(event);
+  #asking: Asking | undefined;
   #running = true;
   #values = 0;
 
@@ -105,13 +112,20 @@ export class Workbench {
   /** Returns one more client, recorded like the others; its caller closes it. */
   connect(direct: boolean): RingkeepClient {
     const { url, nodes, timeoutMs } = this.options;
-    const requestTimeoutMs = timeoutMs;
-    if (!direct || nodes.length === 0) return connect(url, { recorder: this.#recorder, requestTimeoutMs });
+    const common = { ...this.options.access(), requestTimeoutMs: timeoutMs };
+    if (!direct || nodes.length === 0) return connect(url, { ...common, recorder: this.#recorder });
     const recorder = (event: HistoryEvent): void => {
       if (event.op !== 'watch') this.direct.add(event.client);
       this.#recorder(event);
     };
-    return connect({ endpoints: nodes, mode: 'direct', recorder, requestTimeoutMs });
+    return connect({ ...common, endpoints: nodes, mode: 'direct', recorder });
+  }
+
+  /** For sessions with single nodes, as the user that the clients are. */
+  get asking(): Asking {
+    const { url, access, keyspace } = this.options;
+    this.#asking ??= { connector: connectorWith(credentialsOf(url, access())), keyspace };
+    return this.#asking;
   }
 
   /** Client of a lane. */

@@ -1,0 +1,97 @@
+/**
+ * The authority of a secure cluster of the run's own: a certificate for each process, one for the run itself, and the user of the workloads.
+ * The run looks at the cluster as a router, since no user is let in where no topology is known, and it has to see that too.
+ * INVARIANT: clients get the user's token and nothing else.
+ */
+import { readFileSync } from 'node:fs';
+import { Agent } from 'node:https';
+import { join } from 'node:path';
+import { connect } from 'node:tls';
+import { initAuthority, issue, renew } from '#src/cli/certs/index.ts';
+import { credentialsOf } from '#src/client/api/index.ts';
+import type { AccessOptions } from '#src/client/index.ts';
+import type { Changed, Grant, Order } from '#src/common/access/index.ts';
+import {
+  type CertificateFiles,
+  type CertificateRole,
+  certificateFiles,
+} from '#src/common/disk/certificate-files.ts';
+import { connectorWith, type Holder, parseAddress } from '#src/wire/dial/index.ts';
+import { type Connector, makeHello } from '#src/wire/protocol/index.ts';
+import { HOST, STEP_MS } from './process.ts';
+
+/** Of the run's certificate, and of the user and the role of its workloads. */
+const NAME = 'chaos';
+const HANDSHAKE_MS = 2_000;
+
+type Pems = Record<keyof CertificateFiles, string>;
+
+function pemsOf(directory: string, role: CertificateRole, name: string): Pems {
+  const { ca, cert, key } = certificateFiles(directory, role, name);
+  return { ca: readFileSync(ca, 'utf8'), cert: readFileSync(cert, 'utf8'), key: readFileSync(key, 'utf8') };
+}
+
+/** See the head of this file. */
+export class Authority {
+  readonly directory: string;
+  /** How the run itself calls, and asks over HTTP. */
+  readonly connector: Connector;
+  readonly agent: Agent;
+  /** The files of that, for programs of others. */
+  readonly files: CertificateFiles;
+  readonly #own: Pems;
+  #token: string | undefined;
+
+  private constructor(directory: string) {
+    this.directory = directory;
+    this.files = certificateFiles(directory, 'router', NAME);
+    this.#own = pemsOf(directory, 'router', NAME);
+    this.connector = connectorWith(credentialsOf(undefined, { tls: this.#own }));
+    this.agent = new Agent({ ...this.#own, keepAlive: true, timeout: HANDSHAKE_MS });
+  }
+
+  /** Makes one below a cluster's directory, with certificates for these. */
+  static async create(parent: string, holders: readonly Holder[]): Promise<Authority> {
+    const directory = join(parent, 'certs');
+    await initAuthority(directory);
+    await issue(directory, { role: 'user', name: 'admin' });
+    for (const holder of [...holders, { role: 'router', name: NAME } as const])
+      await issue(directory, { ...holder, hosts: [HOST] });
+    return new Authority(directory);
+  }
+
+  /** What clients connect with, once `enrol` has resolved. */
+  get access(): AccessOptions {
+    return { tls: { ca: this.#own.ca }, ...(this.#token !== undefined && { token: this.#token }) };
+  }
+
+  /** Makes the user of the workloads at a router, as the first administrator. Rejects with RingkeepError. */
+  async enrol(address: string, grants: readonly Grant[]): Promise<void> {
+    const admin = connectorWith(credentialsOf(undefined, { tls: pemsOf(this.directory, 'user', 'admin') }));
+    const give = async (order: Order): Promise<Changed> => {
+      const hello = makeHello({ role: 'client' });
+      return JSON.parse((await admin.access(address, hello, JSON.stringify(order), STEP_MS)).answer);
+    };
+    await give({ order: 'addRole', name: NAME });
+    for (const grant of grants) await give({ order: 'allow', role: NAME, ...grant });
+    await give({ order: 'addUser', name: NAME, password: null, roles: [NAME] });
+    this.#token = (await give({ order: 'createToken', user: NAME, ttlMs: null, note: '' })).token!.secret;
+  }
+
+  /** Signs all certificates anew. Resolves with when the first of them ends, ms since 1970. */
+  async renew(): Promise<number> {
+    return Math.min(...(await renew(this.directory)).map(({ expiresAt }) => expiresAt));
+  }
+
+  /** Resolves with when the certificate ends that is shown at an address, ms since 1970; null: no handshake comes about. */
+  shownAt(address: string): Promise<number | null> {
+    return new Promise((resolve) => {
+      const socket = connect({ ...parseAddress(address), ...this.#own, timeout: HANDSHAKE_MS }, () => {
+        resolve(Date.parse(socket.getPeerCertificate().valid_to));
+        socket.end().resume();
+      });
+      socket.on('timeout', () => socket.destroy()).on('error', () => {});
+      socket.on('close', () => resolve(null));
+    });
+  }
+}
