@@ -3,6 +3,7 @@
  * rising rates up to the knee. Decides nothing about figures; that is report/.
  * INVARIANT: whatever happens, no process that was started here is left.
  */
+import { openReach } from '#src/cli/shared/index.ts';
 import { partitionOf } from '#src/common/hash.ts';
 import { Clients } from './load/clients.ts';
 import { percentileMs } from './load/histogram.ts';
@@ -208,13 +209,17 @@ async function factsOf(cluster: ClusterUnderTest): Promise<ClusterFacts> {
 }
 
 /** Returns what client processes are told of the settings. */
-export function jobOf(settings: Settings, url: string): Omit<Job, 'part' | 'parts'> {
+export function jobOf(
+  settings: Settings,
+  url: string,
+  access = settings.access ?? {},
+): Omit<Job, 'part' | 'parts'> {
   const { mode, ack, read, requestTimeoutMs, workload, operations, durationMs, warmUpMs, rate, runs } =
     settings;
   const seconds = ((durationMs ?? 0) + warmUpMs) / 1_000;
   const expectedOperations = runs * (operations ?? seconds * (rate ?? GUESSED_RATE));
   const { seed, variant = {} } = settings;
-  return { url, mode, ack, read, requestTimeoutMs, workload, expectedOperations, seed, variant };
+  return { url, access, mode, ack, read, requestTimeoutMs, workload, expectedOperations, seed, variant };
 }
 
 /** Settles as `work` does, or rejects with the reason of `stopped`, whichever is first. */
@@ -245,11 +250,11 @@ export async function runExperiment(
   if (settings.url === null) progress.say('starting a cluster');
   const cluster = await (settings.url === null
     ? spawnCluster(settings.spawn, stopped)
-    : attachCluster(settings.url, settings.servers));
+    : attachCluster(settings.reach ?? openReach(settings.url), settings.servers, settings.access));
   const clients = warmClients ?? new Clients(settings.processes);
   const benchmark = new Benchmark(settings, cluster, clients, progress, during);
   const work = async (): Promise<Experiment> => {
-    await clients.connect(jobOf(settings, cluster.url));
+    await clients.connect(jobOf(settings, cluster.url, await cluster.accessFor(settings.workload)));
     const load = settings.load ? await benchmark.load() : null;
     return { startedAt, cluster: await factsOf(cluster), load, steps: await benchmark.steps() };
   };

@@ -29,6 +29,7 @@ partition, since keys are hashed to partitions.
 
 Examples:
   ringkeep bench --spawn
+  ringkeep bench --spawn --secure
   ringkeep bench --workload b --target 5000 --maxexecutiontime 60 --runs 3 --html report.html
   ringkeep bench --workload c -p requestdistribution=uniform --mode direct --processes 4
   ringkeep bench --spawn --sweep --p99-limit 50 --json > sweep.json

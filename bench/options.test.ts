@@ -95,6 +95,7 @@ describe('readSettings', () => {
       [['--kill', 'leader@1'], /--kill is for a cluster that is started here/],
       [['--spawn', '--kill', 'leader@10'], /after the end of the run/],
       [['--spawn', '--kill', 'leader@1', '--operationcount', '5'], /needs a run by time/],
+      [['--secure'], /is for --spawn/],
       [['--spawn', '--url', 'ringkeep://a:1'], /exclude each other/],
       [['--partitions', '4'], /are for --spawn/],
       [['--sweep', '2,1'], /rising rates/],

@@ -4,7 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { type ClusterOptions, collect, count, withCluster } from '#src/cli/shared/index.ts';
+import { type ClusterOptions, collect, count, resolveCluster, withCluster } from '#src/cli/shared/index.ts';
 import type { Ack, ReadLevel } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { PARTITIONS_MAX, REPLICATION_FACTOR_MAX } from '#src/common/limits.ts';
@@ -49,6 +49,7 @@ export interface BenchFlags extends ClusterOptions {
   readonly spin: boolean;
   readonly seed: number;
   readonly spawn?: number | true;
+  readonly secure?: true;
   readonly partitions?: number;
   readonly replicationFactor?: number;
   readonly sweep?: readonly number[] | true;
@@ -149,6 +150,7 @@ export function addOptions(command: Command): Command {
     .option('--spin', 'start operations to the microsecond; costs a core per process', false)
     .option('--seed <n>', 'seed of all random choices', count(0, 2 ** 31), 1)
     .option('--spawn [nodes]', 'start a throw-away cluster for it (default: 3 nodes)', count(1, NODES_MAX))
+    .option('--secure', 'a spawned cluster has TLS, and the load a token with rights to its records')
     .option('--partitions <n>', 'partitions of a spawned cluster', count(1, PARTITIONS_MAX))
     .option('--replication-factor <n>', 'copies in a spawned cluster', count(1, REPLICATION_FACTOR_MAX))
     .option('--kill <node@s>', 'kill a node of a spawned cluster then, such as leader@10s', killPlan)
@@ -220,12 +222,19 @@ function sweepOf(flags: BenchFlags, target: number | null): SweepPlan | null {
   };
 }
 
-function shapeOf({ spawn, partitions, replicationFactor }: BenchFlags): Settings['spawn'] {
+function shapeOf({ spawn, secure, partitions, replicationFactor }: BenchFlags): Settings['spawn'] {
+  if (spawn === undefined && secure) {
+    throw new RingkeepError(
+      'INVALID_ARGUMENT',
+      '--secure is for --spawn; name a secure cluster by --url ringkeeps://',
+    );
+  }
   if (spawn === undefined && (partitions !== undefined || replicationFactor !== undefined)) {
     throw new RingkeepError('INVALID_ARGUMENT', '--partitions and --replication-factor are for --spawn');
   }
   return {
     ...(typeof spawn === 'number' ? { nodes: spawn } : {}),
+    ...(secure && { secure }),
     ...(partitions === undefined ? {} : { partitions }),
     ...(replicationFactor === undefined ? {} : { replicationFactor }),
   };
@@ -245,9 +254,14 @@ export function readSettings(
   if (flags.spawn !== undefined && urlGiven) {
     throw new RingkeepError('INVALID_ARGUMENT', '--spawn and --url exclude each other');
   }
+  if (flags.spawn !== undefined && flags.context !== undefined) {
+    throw new RingkeepError('INVALID_ARGUMENT', '--spawn and --context exclude each other');
+  }
+  const reach = flags.spawn === undefined ? resolveCluster(flags) : null;
   const { mode, ack, read, arrival, processes, runs, load, spin, seed, kill, timeout } = flags;
   const settings = checkSettings({
-    url: flags.spawn === undefined ? flags.url : null,
+    url: reach?.url ?? null,
+    ...(reach && { reach }),
     spawn: shapeOf(flags),
     workload: parameters.workload,
     workloadName: preset,

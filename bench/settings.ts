@@ -2,8 +2,9 @@
  * What one call of the benchmark is to do: YCSB's parameters with the options of this one, all defaults filled in.
  */
 
+import type { Reach } from '#src/cli/shared/index.ts';
 import type { WantedShape } from '#src/cli/up/layout.ts';
-import type { Ack, ReadLevel } from '#src/client/index.ts';
+import type { AccessOptions, Ack, ReadLevel } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import type { ArrivalKind } from './load/arrivals.ts';
 import type { Variant } from './load/messages.ts';
@@ -14,8 +15,11 @@ import type { Parameters } from './workload/parameters.ts';
 import type { Workload } from './workload/workload.ts';
 
 export interface Settings {
-  /** Null: one is started, of the shape `spawn`. */
+  /** Null: one is started, of the shape `spawn`. It has no credentials. */
   readonly url: string | null;
+  /** The way into the cluster at `url`, and what its clients connect with if that is something else. Default: it is open. Never shown. */
+  readonly reach?: Reach;
+  readonly access?: AccessOptions;
   readonly spawn: WantedShape;
   readonly workload: Workload;
   /** `a` to `f`; null: made up of parameters. */

@@ -86,7 +86,7 @@ class ClientProcess {
     const limits = { operationsMax: CLIENT_OPERATIONS_MAX, operationBytesMax: CLIENT_BYTES_MAX };
     this.#job = job;
     this.#connections = Array.from({ length: job.variant.clients ?? 1 }, () => {
-      const client = connect(url, { mode, requestTimeoutMs, ...limits });
+      const client = connect(url, { ...job.access, mode, requestTimeoutMs, ...limits });
       return { client, space: client.keyspace<Uint8Array>(workload.table, { codec: 'bytes', ack }) };
     });
     const expected = expectedRecords(workload, job.expectedOperations);

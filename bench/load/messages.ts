@@ -1,7 +1,7 @@
 /**
  * What the command and its client processes say to each other. Times are of the machine's monotonic clock, in ms.
  */
-import type { Ack, ReadLevel } from '#src/client/index.ts';
+import type { AccessOptions, Ack, ReadLevel } from '#src/client/index.ts';
 import type { Workload } from '../workload/workload.ts';
 import type { ArrivalKind } from './arrivals.ts';
 import type { Gap } from './gaps.ts';
@@ -23,6 +23,8 @@ export interface Variant {
 export interface Job {
   readonly variant: Variant;
   readonly url: string;
+  /** Of texts alone: it is sent as JSON. */
+  readonly access: AccessOptions;
   readonly mode: 'routed' | 'direct';
   readonly ack: Ack;
   readonly read: ReadLevel;

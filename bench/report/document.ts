@@ -180,10 +180,11 @@ const ACKNOWLEDGED = {
 
 /** Returns the settings as they are shown: what is null or infinite was not asked for. */
 export function showOptions(settings: Settings): object {
-  const { spawn, servers, sweep, url, ...rest } = settings;
+  const { spawn, servers, sweep, url, reach, access: _, ...rest } = settings;
   return {
     url,
     ...(url === null ? { spawn } : {}),
+    secure: url === null ? spawn.secure === true : Boolean(reach?.access.tls),
     ...rest,
     sweep:
       sweep === null ? null : { ...sweep, p99MsMax: Number.isFinite(sweep.p99MsMax) ? sweep.p99MsMax : null },

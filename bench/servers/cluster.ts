@@ -7,14 +7,17 @@ import { readFileSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
 import { type ShownStatus, showStatus } from '#src/cli/admin/status.ts';
-import { clusterStatus } from '#src/cli/shared/index.ts';
+import { atCluster, openReach, type Reach, statusAt } from '#src/cli/shared/index.ts';
 import { Cluster } from '#src/cli/up/cluster.ts';
 import { type Layout, openLayout, type WantedShape } from '#src/cli/up/layout.ts';
+import type { AccessOptions } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
-import { isLoopback, parseAddress } from '#src/wire/dial/index.ts';
-import type { StatusReply } from '#src/wire/protocol/index.ts';
+import { formatAddress, isLoopback, parseAddress, parseClusterUrl } from '#src/wire/dial/index.ts';
+import { type Connector, makeHello, type StatusReply } from '#src/wire/protocol/index.ts';
 import { monotonicMs } from '../load/monotonic.ts';
+import type { Workload } from '../workload/workload.ts';
 import type { Server } from './sampler.ts';
+import { adminReach, enrol } from './user.ts';
 
 /** Something that a process of a spawned cluster did. */
 export interface ProcessEvent {
@@ -29,7 +32,12 @@ export type NodeSignal = 'SIGKILL' | 'SIGSTOP' | 'SIGCONT';
 
 /** A cluster as the benchmark sees it. */
 export interface ClusterUnderTest {
+  /** Without credentials. */
   readonly url: string;
+  /** How it is asked about itself. */
+  readonly reach: Reach;
+  /** Resolves with what the clients of a workload connect with. A spawned cluster makes a user for the first one. */
+  accessFor(workload: Workload): Promise<AccessOptions>;
   /** Whether it ends with the command. */
   readonly spawned: boolean;
   /** Where a spawned cluster keeps its data; null for others. */
@@ -49,14 +57,33 @@ const START_MS = 120_000;
 const POLL_MS = 100;
 const STATUS_MS = 3_000;
 
-async function fetchStatus(url: string): Promise<StatusReply> {
-  return clusterStatus({ url, timeout: STATUS_MS, json: false });
+/** Resolves with as much of a status as every user is told. */
+function topologyAt(address: string, connector: Connector): Promise<StatusReply> {
+  return new Promise((resolve, reject) => {
+    const watch = connector.watchTopology(address, makeHello({ role: 'client' }), {
+      onTopology: (topology) => {
+        resolve({ topology, nodes: [], replicas: [], json: '' });
+        watch.close();
+      },
+      onEnd: reject,
+    });
+  });
 }
 
-async function waitUntilWhole(url: string): Promise<void> {
+/** Who measures need not be an administrator. */
+function fetchStatus(reach: Reach): Promise<StatusReply> {
+  const options = { url: reach.url, reach, timeout: STATUS_MS, json: false };
+  return atCluster(options, (address, timeoutMs, connector) =>
+    statusAt(address, timeoutMs, connector).catch((error: RingkeepError) =>
+      error.code === 'PERMISSION_DENIED' ? topologyAt(address, connector) : Promise.reject(error),
+    ),
+  );
+}
+
+async function waitUntilWhole(reach: Reach): Promise<void> {
   const until = monotonicMs() + START_MS;
   for (;;) {
-    const { nodes, partitions } = showStatus(await fetchStatus(url));
+    const { nodes, partitions } = showStatus(await fetchStatus(reach));
     const whole = nodes.length > 0 && nodes.every(({ alive }) => alive) && partitions.length > 0;
     if (whole && partitions.every(({ established, reason }) => established && reason === '')) return;
     if (monotonicMs() > until) throw new RingkeepError('NOT_READY', 'the cluster did not become whole again');
@@ -86,24 +113,32 @@ export function localServers(status: StatusReply, url: string): Server[] {
   );
   const servers: Server[] = nodes.map(({ id, pid }) => ({ name: id, pid, metricsUrl: null }));
   const { pid } = (status.json === '' ? {} : JSON.parse(status.json)) as { pid?: number };
-  const [address = ''] = url.replace(/^ringkeep:\/\//, '').split(',');
+  const address = formatAddress(parseClusterUrl(url)[0]!);
   if (pid !== undefined && isOfThisMachine(address) && isRingkeep(pid)) {
     servers.push({ name: 'router', pid, metricsUrl: null });
   }
   return servers;
 }
 
-/** Returns a cluster that runs already. Rejects with RingkeepError UNAVAILABLE. */
-export async function attachCluster(url: string, named: readonly Server[]): Promise<ClusterUnderTest> {
-  const servers = [...localServers(await fetchStatus(url), url), ...named];
+/** Returns a cluster that runs already, whose clients connect with `access`. Rejects with RingkeepError UNAVAILABLE. */
+export async function attachCluster(
+  reach: Reach,
+  named: readonly Server[],
+  access = reach.access,
+): Promise<ClusterUnderTest> {
+  const { url } = reach;
+  const asked = named.map((server) => ({ ...server, access: reach.access }));
+  const servers = [...localServers(await fetchStatus(reach), url), ...asked];
   return {
     url,
+    reach,
+    accessFor: async () => access,
     spawned: false,
     dataDirectory: null,
     events: [],
     servers: () => servers,
-    status: async () => showStatus(await fetchStatus(url)),
-    whole: () => waitUntilWhole(url),
+    status: async () => showStatus(await fetchStatus(reach)),
+    whole: () => waitUntilWhole(reach),
     signal: (node) => {
       throw new RingkeepError('INVALID_ARGUMENT', `${node} is not of a cluster that was started here`);
     },
@@ -118,7 +153,8 @@ class SpawnedCluster implements ClusterUnderTest {
   readonly #cluster: Cluster;
   readonly #servers = new Map<string, Server>();
   #stopping: Promise<void> | null = null;
-  url = '';
+  #access: Promise<AccessOptions> | null = null;
+  reach = openReach('');
 
   constructor(layout: Layout, nodeArgs: readonly string[]) {
     const note = (node: string, event: ProcessEvent['event'], reason: string) =>
@@ -140,13 +176,23 @@ class SpawnedCluster implements ClusterUnderTest {
     );
   }
 
+  get url(): string {
+    return this.reach.url;
+  }
+
+  async accessFor(workload: Workload): Promise<AccessOptions> {
+    if (!this.#layout.secure) return {};
+    this.#access ??= enrol(this.reach, workload);
+    return this.#access;
+  }
+
   get dataDirectory(): string {
     return this.#layout.directory;
   }
 
   async start(): Promise<void> {
     const { url, nodes, routers } = await this.#cluster.start();
-    this.url = url;
+    this.reach = this.#layout.secure ? adminReach(this.#layout.directory, url) : openReach(url);
     for (const process of [...nodes, ...routers]) this.#take(process);
   }
 
@@ -155,11 +201,11 @@ class SpawnedCluster implements ClusterUnderTest {
   }
 
   async status(): Promise<ShownStatus> {
-    return showStatus(await fetchStatus(this.url));
+    return showStatus(await fetchStatus(this.reach));
   }
 
   whole(): Promise<void> {
-    return waitUntilWhole(this.url);
+    return waitUntilWhole(this.reach);
   }
 
   signal(node: string, signal: NodeSignal): number {
@@ -184,8 +230,8 @@ class SpawnedCluster implements ClusterUnderTest {
     readonly pid: number;
     readonly http: string | null;
   }): void {
-    const metricsUrl = http === null ? null : `http://${http}/metrics`;
-    this.#servers.set(id, { name: id, pid, metricsUrl });
+    const metricsUrl = http === null ? null : `http${this.#layout.secure ? 's' : ''}://${http}/metrics`;
+    this.#servers.set(id, { name: id, pid, metricsUrl, access: this.reach.access });
   }
 }
 

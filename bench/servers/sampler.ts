@@ -2,7 +2,15 @@
  * Samples the servers' CPU and memory every second: local processes by /proc, others by Prometheus. What cannot be read in a
  * second is left out of it.
  */
+
+import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
+import type { IncomingMessage } from 'node:http';
+import { get } from 'node:https';
+import { text } from 'node:stream/consumers';
+import { credentialsOf } from '#src/client/api/index.ts';
+import type { AccessOptions } from '#src/client/index.ts';
+import type { Credentials } from '#src/wire/dial/index.ts';
 import { monotonicMs } from '../load/monotonic.ts';
 import { type ProcessFigures, readMetrics, readProc, type ServerSample } from './sample.ts';
 
@@ -12,6 +20,8 @@ export interface Server {
   /** Of a process of this machine. */
   readonly pid: number | null;
   readonly metricsUrl: string | null;
+  /** How a secure cluster is signed in to; it is used for https alone. */
+  readonly access?: AccessOptions;
 }
 
 const PERIOD_MS = 1_000;
@@ -26,10 +36,25 @@ export function figuresOf(pid: number): ProcessFigures | null {
   }
 }
 
-async function look({ pid, metricsUrl }: Server): Promise<ProcessFigures | null> {
+/** `fetch` cannot be told whom to trust, nor show a certificate. */
+async function signedIn(url: string, credentials: Credentials): Promise<ProcessFigures | null> {
+  const { context, servername } = credentials;
+  const authorization = await credentials.authorization?.();
+  const options = {
+    ...{ secureContext: context(), ...(servername && { servername }) },
+    ...{ headers: authorization ? { authorization } : {}, signal: AbortSignal.timeout(FETCH_MS) },
+  };
+  const request = get(url, options).on('error', () => {});
+  const [response] = (await once(request, 'response')) as [IncomingMessage];
+  return readMetrics(await text(response));
+}
+
+async function look({ pid, metricsUrl, access = {} }: Server): Promise<ProcessFigures | null> {
   const local = pid === null ? null : figuresOf(pid);
   if (local !== null || metricsUrl === null) return local;
   try {
+    const credentials = metricsUrl.startsWith('https:') ? credentialsOf(undefined, access) : null;
+    if (credentials !== null) return await signedIn(metricsUrl, credentials);
     const response = await fetch(metricsUrl, { signal: AbortSignal.timeout(FETCH_MS) });
     return response.ok ? readMetrics(await response.text()) : null;
   } catch {

@@ -44,6 +44,8 @@ export interface Size {
   readonly clients?: number;
   /** How records are chosen. Default: uniformly. */
   readonly distribution?: Distribution;
+  /** With TLS, and a user with rights to the records. */
+  readonly secure?: boolean;
   /** Further flags of its nodes. */
   readonly nodeArgs?: readonly string[];
 }
@@ -103,10 +105,13 @@ export class Testbed {
   }
 
   /** Starts a cluster of that size, without records. Rejects with what prevents it, and leaves nothing then. */
-  static async open({ nodes, partitions, nodeArgs = [] }: Size, host: Host): Promise<Testbed> {
+  static async open(
+    { nodes, partitions, nodeArgs = [], secure = false }: Size,
+    host: Host,
+  ): Promise<Testbed> {
     const directory = join(host.directory, 'cluster');
     mkdirSync(directory);
-    const shape = { nodes, partitions, replicationFactor: REPLICATION_FACTOR };
+    const shape = { nodes, partitions, replicationFactor: REPLICATION_FACTOR, secure };
     try {
       const from = monotonicMs();
       const cluster = await spawnCluster(shape, host.stopped, directory, nodeArgs);
@@ -122,8 +127,7 @@ export class Testbed {
     const from = this.#loaded;
     if (from >= size.records) return null;
     const startedAt = monotonicMs();
-    const { url } = this.cluster;
-    await this.#unlessStopped(this.#clients.connect(jobOf(settingsOf(size, this.#host.pace, 1, url), url)));
+    await this.#unlessStopped(this.#clients.connect(jobOf(await this.#settings(size, 1), this.cluster.url)));
     const fitting = Math.max(1, Math.floor(LOAD_BYTES_IN_FLIGHT / size.valueBytes));
     let told = startedAt;
     const tell = (loaded: number): void => {
@@ -144,7 +148,7 @@ export class Testbed {
     changes: Partial<Settings> = {},
     during: During | null = null,
   ): Promise<RunResult> {
-    const settings = { ...settingsOf(size, this.#host.pace, putShare, this.cluster.url), ...changes };
+    const settings = { ...(await this.#settings(size, putShare)), ...changes };
     const { steps } = await runExperiment(settings, SILENT, this.#host.stopped, this.#clients, during);
     return steps[0]!.runs[0]!;
   }
@@ -159,7 +163,7 @@ export class Testbed {
   /** Asks the nodes what their storage has cost since they started. */
   async storage(): Promise<StorageByNode> {
     const { nodes } = await this.#unlessStopped(this.cluster.status());
-    return askStorage(nodes, REQUEST_MS);
+    return askStorage(nodes, REQUEST_MS, this.cluster.reach.connector);
   }
 
   /** Ends the cluster and its clients, and removes its data. */
@@ -170,6 +174,12 @@ export class Testbed {
     } finally {
       removeDirectory(this.#directory);
     }
+  }
+
+  async #settings(size: Size, putShare: number): Promise<Settings> {
+    const { url, reach } = this.cluster;
+    const settings = settingsOf(size, this.#host.pace, putShare, url);
+    return { ...settings, reach, access: await this.cluster.accessFor(settings.workload) };
   }
 
   #unlessStopped<T>(work: Promise<T>): Promise<T> {

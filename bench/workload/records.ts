@@ -20,6 +20,9 @@ export interface RecordsOptions {
   readonly parts: number;
 }
 
+/** What every key begins with. */
+export const KEY_PREFIX = 'user';
+
 const TWO_32 = 2 ** 32;
 const MILLION = 1_000_000;
 
@@ -35,8 +38,8 @@ function decimal({ high, low }: Halves): string {
 
 /** Returns the key of a record's global number, as YCSB's buildKeyName does. */
 export function keyName(number: number, order: InsertOrder, zeroPadding: number): string {
-  if (order === 'ordered') return `user${String(number).padStart(zeroPadding, '0')}`;
-  return `user${decimal(fnvHash(number)).padStart(zeroPadding, '0')}`;
+  if (order === 'ordered') return `${KEY_PREFIX}${String(number).padStart(zeroPadding, '0')}`;
+  return `${KEY_PREFIX}${decimal(fnvHash(number)).padStart(zeroPadding, '0')}`;
 }
 
 export class Records {

@@ -1,0 +1,40 @@
+/** The user whom the load of a spawned secure cluster signs in as: with no more rights than it needs, so that every request is checked. */
+
+import { type Reach, reachWith } from '#src/cli/shared/index.ts';
+import { certsIn } from '#src/cli/up/secure.ts';
+import type { AccessOptions, TlsOptions } from '#src/client/index.ts';
+import { ADMIN, type Changed, type Grant, type Order } from '#src/common/access/index.ts';
+import { certificateFiles } from '#src/common/disk/certificate-files.ts';
+import { formatAddress, parseClusterUrl } from '#src/wire/dial/index.ts';
+import { makeHello } from '#src/wire/protocol/index.ts';
+import { KEY_PREFIX } from '../workload/records.ts';
+import type { Workload } from '../workload/workload.ts';
+
+const NAME = 'bench';
+const ORDER_MS = 15_000;
+
+/** Returns how the first administrator gets into the cluster in a directory. */
+export function adminReach(directory: string, url: string): Reach {
+  const files = certificateFiles(certsIn(directory), 'user', ADMIN);
+  return reachWith(url, files, files);
+}
+
+function grantsOf({ table, proportions }: Workload): Grant[] {
+  const records: Grant = { rights: ['read', 'write'], keyspace: table, prefix: KEY_PREFIX };
+  // A scan goes on to the end of its keyspace.
+  return proportions.SCAN > 0 ? [records, { rights: ['read'], keyspace: table, prefix: '' }] : [records];
+}
+
+/** Makes the user, once for a cluster; resolves with what its clients connect with. Rejects with RingkeepError. */
+export async function enrol({ url, access, connector }: Reach, workload: Workload): Promise<AccessOptions> {
+  const address = formatAddress(parseClusterUrl(url)[0]!);
+  const give = async (order: Order): Promise<Changed> => {
+    const hello = makeHello({ role: 'client' });
+    return JSON.parse((await connector.access(address, hello, JSON.stringify(order), ORDER_MS)).answer);
+  };
+  await give({ order: 'addRole', name: NAME });
+  for (const grant of grantsOf(workload)) await give({ order: 'allow', role: NAME, ...grant });
+  await give({ order: 'addUser', name: NAME, password: null, roles: [NAME] });
+  const { token } = await give({ order: 'createToken', user: NAME, ttlMs: null, note: '' });
+  return { tls: { ca: (access.tls as TlsOptions).ca! }, token: token!.secret };
+}
