@@ -215,6 +215,7 @@ class Run<C extends ChaosCluster> {
     this.bench = new Workbench({
       url: cluster.url,
       access: () => cluster.access,
+      overseer: cluster.overseer,
       nodes: cluster.nodeAddresses,
       partitions: size.partitions,
       keyspace,

@@ -35,6 +35,7 @@ function pemsOf(directory: string, role: CertificateRole, name: string): Pems {
 export class Authority {
   readonly directory: string;
   /** How the run itself calls, and asks over HTTP. */
+  readonly overseer: AccessOptions;
   readonly connector: Connector;
   readonly agent: Agent;
   /** The files of that, for programs of others. */
@@ -46,7 +47,8 @@ export class Authority {
     this.directory = directory;
     this.files = certificateFiles(directory, 'router', NAME);
     this.#own = pemsOf(directory, 'router', NAME);
-    this.connector = connectorWith(credentialsOf(undefined, { tls: this.#own }));
+    this.overseer = { tls: this.#own };
+    this.connector = connectorWith(credentialsOf(undefined, this.overseer));
     this.agent = new Agent({ ...this.#own, keepAlive: true, timeout: HANDSHAKE_MS });
   }
 

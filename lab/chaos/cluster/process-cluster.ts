@@ -148,6 +148,10 @@ export class ProcessCluster implements ChaosCluster {
     );
   }
 
+  get overseer(): AccessOptions | undefined {
+    return this.authority?.overseer;
+  }
+
   get access(): AccessOptions {
     return this.authority?.access ?? {};
   }

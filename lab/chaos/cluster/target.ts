@@ -27,6 +27,8 @@ export interface ChaosCluster {
   readonly url: string;
   /** What clients connect with; known once the target has begun. */
   readonly access: AccessOptions;
+  /** What the run looks at the whole cluster with, if that is something else. */
+  readonly overseer?: AccessOptions | undefined;
   readonly router: Member;
   readonly nodes: readonly Member[];
   /** Those that clients reach. */

@@ -209,8 +209,9 @@ function sayBeginnings(address: string): void {
 function main([mode = '', address = '', partitions = '1', space = '']: readonly string[]): void {
   keyspace = space;
   credentials = credentialsOf(undefined, JSON.parse(process.env[ACCESS_VARIABLE] ?? '{}'));
-  // Stands for a machine of its own: what is to be seen is the servers' part, not that of the processor.
-  setPriority(19);
+  // Stands for a machine of its own: what is to be seen is the servers' part, not that of the processor. Handshakes are soon
+  // over, and would not come about on a busy machine.
+  if (mode !== 'half-open-clients') setPriority(19);
   if (mode === 'flood') void new Flood(address, Number(partitions)).run();
   else if (mode === 'slow-reader') for (let number = 0; number < 4; number += 1) void readNothing(address);
   else sayBeginnings(address);

@@ -76,7 +76,7 @@ export class HotKeys implements Workload {
   async #withoutCopies(bench: Workbench): Promise<string[]> {
     const until = performance.now() + HELD_MS;
     for (;;) {
-      const { salts } = await bench.admin(0).hot();
+      const { salts } = await bench.hot();
       const held = salts.filter(({ keyspace, copies }) => {
         const isHere = keyspace === bench.options.keyspace;
         return isHere && copies.length > 0 && copies.every((copy) => copy.held);

@@ -63,6 +63,8 @@ export interface WorkbenchOptions {
   readonly url: string;
   /** What clients connect with; asked from `open` on. */
   access(): AccessOptions;
+  /** Who may see the whole cluster, where they may not. */
+  readonly overseer: AccessOptions | undefined;
   /** HOST:PORT of the nodes. */
   readonly nodes: readonly string[];
   readonly partitions: number;
@@ -137,6 +139,17 @@ export class Workbench {
   get space(): { readonly keyspace?: string } {
     const { keyspace } = this.options;
     return keyspace === '' ? {} : { keyspace };
+  }
+
+  /** Asks which keys of the cluster are hot and salted. Rejects with RingkeepError. */
+  async hot(): ReturnType<RingkeepClient['admin']['hot']> {
+    const { url, access, overseer = access(), timeoutMs } = this.options;
+    const client = connect(url, overseer);
+    try {
+      return await client.admin.hot({ timeoutMs });
+    } finally {
+      client.destroy();
+    }
   }
 
   /** What a lane may order of the cluster. */
