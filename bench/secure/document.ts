@@ -46,8 +46,10 @@ export interface SecureDocument extends Circumstances {
 const CPU_PERCENT_MAX = 15;
 const LATENCY_MS_MAX = 0.3;
 
+/** Whether latency is compared, not CPU. */
 export const isSingle = ({ inFlight }: Load): boolean => inFlight === 1;
 
+/** Returns what is measured of a load, for people. */
 export function titleOf(load: Load): string {
   const what = isSingle(load)
     ? 'p50 of one put at a time'
