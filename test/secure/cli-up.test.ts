@@ -28,7 +28,9 @@ async function up(user: ShellUser, options: string, port = '0') {
 }
 
 function openToOthers(directory: string): string[] {
-  const paths = ['', ...readdirSync(directory, { recursive: true, encoding: 'utf8' })];
+  const all = ['', ...readdirSync(directory, { recursive: true, encoding: 'utf8' })];
+  // LevelDB makes this one anew for any command that tries the lock; its folder is closed.
+  const paths = all.filter((path) => !path.startsWith('lock/LOG'));
   return paths.filter(
     (path) => (statSync(join(directory, path), { throwIfNoEntry: false })?.mode ?? 0) & 0o077,
   );
