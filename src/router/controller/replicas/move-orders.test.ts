@@ -153,16 +153,26 @@ describe('an order', () => {
 });
 
 describe('the progress of a plan', () => {
-  it('never goes back, nor changes its size, while leaders are handed over', async () => {
+  it('never goes back, nor changes its size, while leaders change', async () => {
     const lab = new Lab(['n1', 'n2', 'n3']);
-    lab.sizes.bytes = 1_000;
+    // n1 has not told its sizes yet.
+    lab.sizes.bytesOf = (_?: number, node?: string) => (node === 'n1' ? 0 : 1_000);
     lab.cluster.join('n4');
     const replies = [await lab.until('a plan', ({ state }) => state === 'running')];
     const { moves } = lab.controller;
-    lab.cluster.until('the end', () => {
+    const look = (): MovesReply => {
       replies.push(moves.take(lab.cluster.now, { ...NONE, order: 'MOVES_TELL' }, lab.sizes).reply());
-      return replies.at(-1)!.state === 'done';
-    });
+      return replies.at(-1)!;
+    };
+    lab.cluster.until('a move', () => look().moves.some(({ state }) => state === 'done'));
+    const { partition } = look().moves.find(({ state }) => state === 'done')!;
+    // Its partition stays without an established leader, and the plan goes on.
+    lab.cluster.linked = () => false;
+    const record = () => lab.cluster.store.records().find((one) => one.partition === partition)!;
+    lab.cluster.node(record().leader!.node).restart();
+    lab.cluster.until('a failover', () => look().state === 'running' && !record().established);
+    lab.run(200);
+    expect([look().state, record().established]).toEqual(['running', false]);
     const done = replies.map((reply) => reply.moves.filter(({ state }) => state === 'done').length);
     expect(done).toEqual(done.toSorted((a, b) => a - b));
     expect(new Set(replies.flatMap((reply) => reply.moves.map(({ bytes }) => bytes)))).toEqual(
