@@ -169,8 +169,9 @@ export class ProcessCluster implements ChaosCluster {
     return [...this.routers, ...this.nodes];
   }
 
+  /** Also of nodes that have left: what they have counted still counts. */
   get journals(): readonly ClusterProcess[] {
-    return this.processes;
+    return [...this.processes, ...this.spares];
   }
 
   node(name: string): ClusterProcess {
