@@ -318,7 +318,11 @@ export const PASSWORD_LENGTH = { least: 8, most: 1_024 };
 export const LOGINS_MAX = 16;
 /** A password or token as it is sent. Providers put long lists of groups into theirs. */
 export const AUTHORIZATION_BYTES_MAX = 16 * 1024;
-/** Connections to a port with TLS that have not said what they carry; a further one ends the oldest. */
+/** Connections to a port with TLS on which nobody has signed in; a further one ends the oldest. */
 export const HANDSHAKES_MAX = 1_024;
+/** What these may have sent together, which is room for a longest message; beyond it the one that has sent most is ended. */
+export const STRANGER_BYTES_MAX = 32 * 1024 * 1024;
+/** A request of administration, health or reflection: it is decoded before its caller is known. The longest one holds the policy. */
+export const ADMIN_REQUEST_BYTES_MAX = 512 * 1024;
 /** From so long before its end a certificate is warned of. */
 export const CERTIFICATE_WARNING_MS = 30 * 24 * 3_600_000;

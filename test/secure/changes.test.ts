@@ -97,8 +97,16 @@ it('goes from open to secure, one process after the other, while clients go on',
   const order = JSON.stringify({ order: 'addUser', name: 'eve', password: null, roles: ['admin'] });
   const plainly = { address: site.address('r1'), credentials: null, expected: { roles: [], name: '' } };
   expect(await outcomeOf(callOnce(plainly, methods.access, { hello: CLIENT, order }, 3_000))).toMatch(
-    /^TLS_FAILED: users and rights are changed only by TLS/,
+    /^TLS_FAILED: users and rights are changed, and moved, only by TLS/,
   );
+
+  const move = grpcConnector.moveTopology(
+    site.address('r1'),
+    CLIENT,
+    { to: 'etcd://127.0.0.1:1', onlyCheck: false },
+    3_000,
+  );
+  expect(await outcomeOf(move)).toMatch(/^TLS_FAILED/);
 
   const plainConnections = async (): Promise<number> => {
     const { nodes, json } = await site.connector().adminStatus(site.address('r1'), CLIENT, 3_000);

@@ -52,7 +52,7 @@ async function startBoth() {
   const sign = (
     more?: object,
     kid: keyof typeof pairs = 'rsa',
-    key: CryptoKey | Uint8Array = pairs[kid].privateKey,
+    key: Parameters<SignJWT['sign']>[0] = pairs[kid].privateKey,
     alg = 'RS256',
   ) => new SignJWT(claims({ ...more })).setProtectedHeader({ alg, kid }).sign(key);
   const get = async (token: string | Promise<string>) =>

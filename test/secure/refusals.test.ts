@@ -1,6 +1,7 @@
 /** What a secure cluster refuses at its door, each with its cause, and that it serves others meanwhile. */
 import { once } from 'node:events';
 import { copyFileSync } from 'node:fs';
+import { connect as connectHttp2 } from 'node:http2';
 import { connect as connectPlainly, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { connect as connectSecurely } from 'node:tls';
@@ -8,7 +9,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { initAuthority, issue } from '../../src/cli/certs/index.ts';
 import { connect } from '../../src/client/index.ts';
 import { HANDSHAKES_MAX, HELLO_TIMEOUT_MS } from '../../src/common/limits.ts';
-import { parseAddress } from '../../src/wire/dial/index.ts';
+import { frameOf, PREFACES, parseAddress } from '../../src/wire/dial/index.ts';
 import { type Connector, type Hello, makeHello } from '../../src/wire/protocol/index.ts';
 import { CLIENT, Site, soon } from '../support/routers.ts';
 import { httpGet, LOOPBACK, outcomeOf, pemsOf, SecureSite } from '../support/secure.ts';
@@ -219,6 +220,46 @@ describe('a cluster serves on', () => {
       expect(text).toMatch(/is wrong$|^RATE_LIMITED: too many wrong passwords|^OVERLOADED: many passwords/);
     expect(await as('bob', 'correct horse')).toBe('allowed');
     expect(site.audit('r1').split('\n').length).toBeLessThan(100);
+  });
+
+  it('beside strangers who send much, or stay', async () => {
+    const site = await SecureSite.start();
+    const where = parseAddress(site.address('r1'));
+    // Each of these records would be an object of its own.
+    const records = Buffer.alloc(16_000_000, Buffer.from('3a00', 'hex'));
+    const attach = connectSecurely({ ...where, ca: site.ca }).on('error', () => {});
+    onTestFinished(() => void attach.destroy());
+    attach.write(
+      Buffer.concat([
+        Buffer.from(PREFACES.attach),
+        frameOf(Buffer.concat([Buffer.from('3280c8d007', 'hex'), records])),
+      ]),
+    );
+    let said = '';
+    attach.on('data', (chunk) => (said += chunk));
+    await soon(() => expect(said).toMatch(/a node must show its certificate/), 3_000);
+
+    const call = (bytes: number) => {
+      const session = connectHttp2(`http://${site.address('r1')}`).on('error', () => {});
+      onTestFinished(() => session.destroy());
+      const headers = {
+        ':method': 'POST',
+        ':path': '/ringkeep.v1.KeyValue/Get',
+        'content-type': 'application/grpc',
+      };
+      // Each message claims 16 MB, and never ends.
+      for (let n = 0; n < 4; n++)
+        session
+          .request(headers)
+          .on('error', () => {})
+          .write(Buffer.concat([Buffer.from('0000f42400', 'hex'), Buffer.alloc(bytes)]));
+      return new Promise<number>((resolve) => session.on('close', () => resolve(performance.now())));
+    };
+    const [much, little] = [call(15_000_000), call(10)];
+    await site.client('r1').put('k', 1);
+    expect(await much).toBeLessThan(await little);
+    const long = site.connector({}).giveUp(site.address('n1'), CLIENT, Array(600_000).fill(1), 10_000);
+    expect(await outcomeOf(long)).toMatch(/at most 524288 bytes/);
   });
 
   it('beside half-open handshakes, and closes them', async () => {

@@ -24,7 +24,8 @@ describe.each(MODES)('a %s client', (mode, at) => {
   it('has its prefix in its keyspace, and nothing else', async () => {
     const site = await SecureSite.start();
     await site.client('r1').keyspace('shop').put('bob/1', 'his');
-    const client = site.client(at, { mode, ...(await site.user('ada', OWN)) });
+    const locks = ['@lock:{ada/', '@fence:{ada/'].map((prefix) => ({ ...OWN, prefix }));
+    const client = site.client(at, { mode, ...(await site.user('ada', OWN, ...locks)) });
     const shop = client.keyspace('shop');
     await shop.put('ada/1', 1);
     expect((await shop.increment('ada/n')).exact).toBe(1n);
@@ -45,7 +46,7 @@ describe.each(MODES)('a %s client', (mode, at) => {
         { type: 'put', key: 'bob/{x}', value: 1 },
       ]),
       client.get('ada/1'),
-      client.admin.salt('ada/1', { keyspace: 'shop' }),
+      client.admin.salt('ada/1', { keyspace: 'shop', copies: 1 }),
       client.admin.hot(),
     ].map(outcomeOf))
       expect(await call).toMatch(DENIED);

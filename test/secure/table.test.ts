@@ -53,6 +53,8 @@ function expected(call: string, who: Who): Verdict {
   const rule: Rule | undefined = CALLS[call];
   if (rule === undefined) throw new Error(`${call} is not in the table`);
   if (rule.user === 'nothing') return 'allowed';
+  // There nothing but the certificate is looked at.
+  if (call === 'Control/Attach' && who.kind !== 'node') return 'UNAUTHENTICATED';
   if (who.kind === 'stranger') return 'UNAUTHENTICATED';
   const has = (right: Right) => who.rights?.includes(right) === true;
   const ofUser = {

@@ -31,6 +31,11 @@ describe('faults of controllers with a lease', { timeout: 300_000 }, () => {
     expect(SEAT_PATHS.filter((path) => !paths.includes(path))).toEqual([]);
   });
 
+  // 2133: a write of an earlier run in the same term came late. 2280: a leader that was only late stayed "unavailable".
+  it.each([2133, 2280])('are got over in seed %i', (seed) => {
+    expect(() => simulate(seed, {})).not.toThrow();
+  });
+
   it('fail the checks when writes name no term', () => {
     vi.spyOn(TermStore.prototype, 'isInTerm').mockReturnValue(true);
     expect(() => pathsOf(SEATS)).toThrow('invariant 14');

@@ -164,3 +164,15 @@ it('takes no word of a client for how many it is', async () => {
   router.client().session.send(get(1, 0, { sharedReads: 1_000 }));
   expect((await sent(n1, 1)).sharedReads).toBe(0);
 });
+
+it('merges no gets of different keys, and sends nothing of one request for the others', async () => {
+  const { n1 } = await start();
+  const { session } = router.client();
+  // Joined by a zero byte, both names would be the same.
+  const own = { keyspace: 'bank\0u', key: Buffer.from('{t}'), saltSet: 5 };
+  for (let id = 1; id <= FLIGHTS_MAX + 2; id += 1) session.send(get(id, 0, own));
+  session.send(get(99, 0, { keyspace: 'bank', key: Buffer.from('u\0{t}') }));
+  expect((await sent(n1, FLIGHTS_MAX + 1)).keyspace).toBe('bank');
+  answer(n1, 0);
+  expect(await sent(n1, FLIGHTS_MAX + 2)).toMatchObject({ keyspace: 'bank\0u', sharedReads: 1, saltSet: 0 });
+});

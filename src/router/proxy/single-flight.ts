@@ -2,10 +2,11 @@
  * Gets of one key that a router forwards as one. A few go by themselves, so that nobody waits on a key that is not hot; while those are under
  * way, further ones wait, and all of them go together as soon as one of those has ended.
  * INVARIANT: a get joins only a flight that has not been sent: what was sent may show the state from before the get came.
+ * INVARIANT: those who go together may be different users: they ask for the very same key, and nothing else of one's request decides for the others.
  */
-import { toLatin1 } from '../../common/bytes.ts';
+import { NO_BYTES, toLatin1 } from '../../common/bytes.ts';
 import { goesToLeader } from '../../common/replica-choice.ts';
-import type { Reply, Request } from '../../wire/protocol/index.ts';
+import { LINEARIZABLE_GET, type Reply, type Request } from '../../wire/protocol/index.ts';
 import { detach, type Forward, type ForwardOwner } from './forward.ts';
 
 /** Of one key, so many are under way at a time. */
@@ -20,7 +21,7 @@ interface Key {
 export function sharedKey({ get, keyspace, key, attempt }: Request): string | null {
   if (get == null || (get.level !== 'READ_LINEARIZABLE' && get.level !== 'READ_QUORUM')) return null;
   const way = get.level === 'READ_LINEARIZABLE' ? 'l' : goesToLeader(attempt) ? 'q' : 'v';
-  return `${way}${keyspace}\0${toLatin1(key)}`;
+  return `${way}${keyspace.length}:${keyspace}${toLatin1(key)}`;
 }
 
 /** The gets that are under way and those that wait, by key. */
@@ -61,7 +62,13 @@ export class SingleFlight {
 /** Returns the request that stands for several gets, with the time of the most patient one. */
 export function sharedRequest(waiters: readonly Forward[], now: number): Request {
   const timeLeftMs = Math.max(...waiters.map(({ deadline }) => deadline)) - now;
-  return { ...waiters[0]!.request, id: 0, timeLeftMs, sharedReads: waiters.length - 1 };
+  const { keyspace, key, get, attempt, traceParent } = waiters[0]!.request;
+  return {
+    ...{ id: 0, timeLeftMs, keyspace, key, attempt, traceParent, sharedReads: waiters.length - 1 },
+    ...{ clientId: NO_BYTES, sequence: 0, lowWater: 0, sessionTime: 0, ack: 'ACK_QUORUM' },
+    operation: 'get',
+    get: { ...LINEARIZABLE_GET, level: get!.level },
+  };
 }
 
 /** Several gets on their way as one, which is nobody's own: it ends for all who still wait. */

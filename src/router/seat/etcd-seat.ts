@@ -72,6 +72,8 @@ export class EtcdSeat {
   #head: Head | null = null;
   /** The term of the controller run, from when it is being opened; 0: there is none. */
   #term = 0;
+  /** Of the last run that has begun. */
+  #last: { readonly term: number; readonly store: EtcdTopologyStore } | null = null;
   #runs = 0;
   #isMoving = false;
   #isLooking = false;
@@ -275,9 +277,12 @@ export class EtcdSeat {
       const onLost = (error: RingkeepError) => isPresent() && this.#endRun(describe(error));
       const timeoutMs = timesOf(this.#leaseMs).storeCallMs;
       const store = await openEtcdTopologyStore(client, { term, timeoutMs, onLost });
-      const state = await loadStore(store);
+      // The term keeps out the late writes of other terms, but not those of an earlier run in this one.
+      this.#last?.store.abandon();
+      const state = await (term === this.#last?.term ? store.mark() : loadStore(store));
       if (!isPresent() || !this.#mayAct()) return;
       this.#store = store;
+      this.#last = { term, store };
       this.#candidacy.began();
       this.#note(null);
       log.info('controller_started', { term, storeId: state.storeId });

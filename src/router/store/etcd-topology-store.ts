@@ -112,6 +112,11 @@ export class EtcdTopologyStore extends QueuedStore {
     }
   }
 
+  /** Has every call fail that is not with etcd yet: another store writes from now on. */
+  abandon(): void {
+    this.#lost ??= new RingkeepError('UNAVAILABLE', 'a later run of the controller has begun');
+  }
+
   protected override groupSize(waiting: readonly Job[]): number {
     const first = waiting.slice(0, TRANSACTION_LIMITS.entries);
     return fitting(first.map(({ changes }) => changes));

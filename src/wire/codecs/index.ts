@@ -1,4 +1,4 @@
 /** Messages as the bytes of proto/ringkeep.proto, and the gRPC services that carry them. */
 export { failureCodec } from './compiled-codecs.ts';
 export { DECODED_AS } from './library-codec.ts';
-export { type Method, methods, services } from './services.ts';
+export { type Method, methods, services, short } from './services.ts';

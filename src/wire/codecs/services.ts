@@ -6,7 +6,8 @@
  */
 import type { MethodDefinition } from '@grpc/grpc-js';
 import type { IService } from 'protobufjs/light.js';
-import { MESSAGE_ITEMS_MAX } from '../../common/limits.ts';
+import { RingkeepError } from '../../common/errors.ts';
+import { ADMIN_REQUEST_BYTES_MAX, MESSAGE_ITEMS_MAX } from '../../common/limits.ts';
 import type { Rpcs } from '../protocol/index.ts';
 import { compiledCodecs } from './compiled-codecs.ts';
 import { withDebugLog } from './debug-log.ts';
@@ -74,6 +75,12 @@ const OWN_CODECS: Readonly<Record<string, MessageCodec<unknown>>> = {
 const lowerFirst = (name: string): string => name.charAt(0).toLowerCase() + name.slice(1);
 const codecOf = (message: string) => OWN_CODECS[lowerFirst(message)] ?? libraryCodec(message);
 
+/** Returns a request that nobody needs long. @throws RingkeepError MESSAGE_TOO_LARGE */
+export function short(bytes: Buffer): Buffer {
+  if (bytes.length <= ADMIN_REQUEST_BYTES_MAX) return bytes;
+  throw new RingkeepError('MESSAGE_TOO_LARGE', `such a request has at most ${ADMIN_REQUEST_BYTES_MAX} bytes`);
+}
+
 /** Returns the methods of a service by their names in the schema. */
 export function service(serviceName: string): Record<string, Method<unknown, unknown>> {
   const all = Object.entries(parsed<IService>(serviceName).methods).map(([name, method]) => {
@@ -87,7 +94,8 @@ export function service(serviceName: string): Record<string, Method<unknown, unk
       requestStream: method.requestStream === true,
       responseStream: method.responseStream === true,
       requestSerialize: request.serialize,
-      requestDeserialize: request.deserialize,
+      requestDeserialize:
+        serviceName === 'Admin' ? (bytes) => request.deserialize(short(bytes)) : request.deserialize,
       responseSerialize: response.serialize,
       responseDeserialize: response.deserialize,
       responseBytes: (message) => unlogged.serialize(message).length,

@@ -1,7 +1,7 @@
 /**
  * The audit log of one process: who has changed what, and what was refused. JSON Lines.
  * INVARIANT: no value and no secret is given to it.
- * INVARIANT: refusals cost a bounded number of lines: those of one kind within a window are counted, so that a flood cannot rotate changes away at once.
+ * INVARIANT: what comes with requests costs a bounded number of lines: those of one kind within a window are counted, so that a flood cannot rotate changes away at once.
  */
 import { RotatingFile } from '../../common/disk/rotating-file.ts';
 import type { Log } from '../../common/log.ts';
@@ -23,15 +23,9 @@ export interface Refusal extends Actor {
 const FILE_BYTES = 16 * 1024 * 1024;
 const FILES_KEPT = 9;
 export const AUDIT_WINDOW_MS = 10_000;
-/** Kinds of refusals that get a line of their own in one window. */
+/** Kinds that get a line of their own in one window. */
 const KINDS_MAX = 50;
-const OTHERS: Refusal = {
-  user: undefined,
-  host: '',
-  call: '',
-  code: 'MANY',
-  reason: 'refusals of further kinds',
-};
+const OTHERS = JSON.stringify({ event: 'others' });
 
 /** Writes to a file, or without one to the log. */
 export class Audit {
@@ -40,7 +34,8 @@ export class Audit {
   readonly #file: RotatingFile | null;
   readonly #process: string;
   readonly #log: Log;
-  readonly #repeats = new Map<string, { readonly refusal: Refusal; count: number }>();
+  /** By the line as JSON. */
+  readonly #repeats = new Map<string, number>();
   #isFailing = false;
 
   constructor(path: string | undefined, process: string, log: Log) {
@@ -54,27 +49,30 @@ export class Audit {
     this.#write({ event: 'change', ...actor, change, outcome });
   }
 
+  /** It is noted before it is tried. */
+  salted(actor: Actor, keyspace: string): void {
+    this.#count({ event: 'change', ...actor, change: { order: 'salt', keyspace }, outcome: 'unknown' });
+  }
+
   refused(refusal: Refusal): void {
-    const { user, host, call, code, reason, keyspace } = refusal;
-    this.refusals.set(code, (this.refusals.get(code) ?? 0) + 1);
-    const kind = [user, host, call, reason, keyspace].join('\n');
-    const known = this.#repeats.get(kind) ?? (this.#repeats.size >= KINDS_MAX ? this.#others() : undefined);
-    if (known !== undefined) known.count += 1;
+    this.refusals.set(refusal.code, (this.refusals.get(refusal.code) ?? 0) + 1);
+    this.#count({ event: 'refusal', ...refusal });
+  }
+
+  #count(line: object): void {
+    const kind = JSON.stringify(line);
+    const repeats = this.#repeats.get(kind);
+    if (repeats !== undefined) this.#repeats.set(kind, repeats + 1);
+    else if (this.#repeats.size >= KINDS_MAX) this.#repeats.set(OTHERS, (this.#repeats.get(OTHERS) ?? 0) + 1);
     else {
-      this.#repeats.set(kind, { refusal, count: 0 });
-      this.#write({ event: 'refusal', ...refusal, count: 1 });
+      this.#repeats.set(kind, 0);
+      this.#write({ ...line, count: 1 });
     }
   }
 
-  #others() {
-    if (!this.#repeats.has('')) this.#repeats.set('', { refusal: OTHERS, count: 0 });
-    return this.#repeats.get('');
-  }
-
-  /** Ends a window: writes how often each refusal has come again. */
+  /** Ends a window: writes how often each line has come again. */
   flush(): void {
-    for (const { refusal, count } of this.#repeats.values())
-      if (count > 0) this.#write({ event: 'refusal', ...refusal, count });
+    for (const [kind, count] of this.#repeats) if (count > 0) this.#write({ ...JSON.parse(kind), count });
     this.#repeats.clear();
   }
 

@@ -39,7 +39,7 @@ function memberOf({ certificate, trouble }: Arrival, { hello }: Knock, authoriza
     throw new SignInRefused(
       trouble === '' ? `a ${claimed} must show its certificate` : `the caller's certificate ${trouble}`,
     );
-  const name = claimed === 'node' ? hello!.nodeId : (hello!.router?.id ?? certificate.name);
+  const name = (claimed === 'node' ? hello!.nodeId : hello!.router?.id) || certificate.name;
   if (kind === claimed && name === certificate.name) return { kind, name };
   throw new SignInRefused(
     `the caller's certificate is that of ${certificate.role} ${certificate.name}, not of the ${claimed} that it claims to be`,
@@ -201,9 +201,9 @@ export class ClusterGuard implements Guard, House {
     const rule = ruleOf(call);
     if (rule === undefined) throw denied(`nobody may call ${call}`);
     if (caller.kind === 'anybody') {
-      // Whoever can speak plain text now must not leave a user behind for later.
-      if (call.endsWith('Access'))
-        throw new RingkeepError('TLS_FAILED', 'users and rights are changed only by TLS');
+      // Whoever can speak plain text now must not leave a user behind for later, nor have the policy moved to an etcd of theirs.
+      if (/Access$|MoveTopology$/.test(call))
+        throw new RingkeepError('TLS_FAILED', 'users and rights are changed, and moved, only by TLS');
     } else if (!isUser(caller)) {
       if (!rule.members.some((kind) => kind === caller.kind))
         throw denied(`a ${caller.kind} may not call ${call}`);

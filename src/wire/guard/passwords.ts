@@ -1,7 +1,7 @@
 /**
  * Passwords: their hashes by scrypt, and how a process checks them without being worn out by somebody who guesses.
  * INVARIANT: one hash is computed at a time, off the event loop, and a host pays for each that was in vain.
- * INVARIANT: a guess counts also where the right password is remembered, so remembering it is no faster way to guess.
+ * INVARIANT: a wrong guess has the user's right password forgotten, so remembering that is no faster way to guess.
  * INVARIANT: a user who is not there takes as long, and gets the same answer, as a wrong password.
  */
 import { createHmac, randomBytes, scrypt, timingSafeEqual } from 'node:crypto';
@@ -12,8 +12,7 @@ import { Bucket, keptIn } from './buckets.ts';
 const COST = { N: 2 ** 15, r: 8, p: 3 };
 const HASH_BYTES = 32;
 const WAITING_MAX = 8;
-/** Wrong guesses at one user from one host, and hashes in vain for one host: at once, and per second. */
-const GUESSES = { burst: 5, perSecond: 0.2 };
+/** Hashes in vain for one host: at once, and per second. */
 const HASHES = { burst: 10, perSecond: 0.2 };
 
 function derive(password: string, salt: Buffer, cost: typeof COST): Promise<Buffer> {
@@ -42,14 +41,21 @@ async function matches(password: string, hash: string): Promise<boolean> {
   return timingSafeEqual(found, Buffer.from(key!, 'base64url'));
 }
 
+/** Whoever has one address of IPv6 has all that begin with the same 64 bits. */
+function networkOf(host: string): string {
+  if (!host.includes(':') || host.includes('.')) return host;
+  const [head = [], tail = []] = host.split('::').map((part) => (part === '' ? [] : part.split(':')));
+  return [...head, ...Array(8 - head.length - tail.length).fill('0'), ...tail].slice(0, 4).join(':');
+}
+
 /** Checks the passwords that one process is shown. */
 export class Passwords {
   readonly #secret = randomBytes(32);
   readonly #nobody = written(randomBytes(16), randomBytes(HASH_BYTES));
-  /** By a keyed hash of user, password and stored hash: what is being checked, and what was right. */
+  /** What is being checked, by a keyed hash of user, password and stored hash; and of each user the one that was right. */
   readonly #checks = new Map<string, Promise<boolean>>();
-  readonly #guesses = new Map<string, Bucket>();
-  readonly #hashes = new Map<string, Bucket>();
+  readonly #right = new Map<string, string>();
+  readonly #budgets = new Map<string, Bucket>();
   #last: Promise<unknown> = Promise.resolve();
   #waiting = 0;
 
@@ -61,31 +67,32 @@ export class Passwords {
 
   /** Resolves with whether a password is that of `hash`; null: nobody's. Rejects with RingkeepError RATE_LIMITED, OVERLOADED. */
   async check(host: string, user: string, password: string, hash: string | null): Promise<boolean> {
-    const now = performance.now();
-    const guesses = this.#budget(this.#guesses, `${host} ${user.slice(0, 64)}`, GUESSES, now);
     const id = createHmac('sha256', this.#secret)
       .update(JSON.stringify([user, password, hash]))
       .digest('base64');
-    const known = this.#checks.get(id);
-    if (known !== undefined) return known;
-    guesses.take(1, now);
-    const hashes = this.#budget(this.#hashes, host, HASHES, now);
+    if (this.#right.get(user) === id) return true;
+    this.#right.delete(user);
+    const running = this.#checks.get(id);
+    if (running !== undefined) return running;
+    const now = performance.now();
+    const budget = keptIn(
+      this.#budgets,
+      networkOf(host),
+      () => new Bucket(HASHES.perSecond, HASHES.burst, now),
+    );
+    const retryAfterMs = Math.ceil(budget.waitMs(1, now));
+    if (retryAfterMs > 0)
+      throw new RingkeepError('RATE_LIMITED', 'too many wrong passwords from this host', 'not_applied', {
+        retryAfterMs,
+      });
     const check = this.#inTurn(() => matches(password, hash ?? this.#nobody));
-    hashes.take(1, now);
-    const isRight = await keptIn(this.#checks, id, () => check);
-    if (isRight) for (const bucket of [guesses, hashes]) bucket.take(-1, performance.now());
-    else this.#checks.delete(id);
-    return isRight;
-  }
-
-  /** Returns a bucket that has something left. @throws RingkeepError RATE_LIMITED */
-  #budget(all: Map<string, Bucket>, name: string, { burst, perSecond }: typeof GUESSES, now: number): Bucket {
-    const bucket = keptIn(all, name, () => new Bucket(perSecond, burst, now));
-    const retryAfterMs = Math.ceil(bucket.waitMs(1, now));
-    if (retryAfterMs === 0) return bucket;
-    throw new RingkeepError('RATE_LIMITED', 'too many wrong passwords from this host', 'not_applied', {
-      retryAfterMs,
-    });
+    budget.take(1, now);
+    this.#checks.set(id, check);
+    const isRight = await check.finally(() => this.#checks.delete(id));
+    if (!isRight) return false;
+    budget.take(-1, performance.now());
+    this.#right.set(user, id);
+    return true;
   }
 
   /** @throws RingkeepError OVERLOADED */

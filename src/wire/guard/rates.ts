@@ -1,7 +1,8 @@
 /**
  * Rates of users and keyspaces at one process. Who is over is told a time of their own, behind those that were told before, so that callers come
  * back at the rate and not all at once. Times are monotonic ms.
- * INVARIANT: over t seconds no more is let through than the rate of t + 1 seconds, and the last request with its answer.
+ * INVARIANT: over t seconds no more is let through than the rate of t + 1 seconds, and the last request. Answers are paid
+ * for when they are known, so reads that are open together may run up a debt.
  */
 import { EVERY_USER, type Rate } from '../../common/access/index.ts';
 import { RingkeepError } from '../../common/errors.ts';

@@ -10,7 +10,7 @@ const [own, other] = [Buffer.from('a/1'), Buffer.from('b/1')];
 const put = { value: own, codec: 1, ttlMs: 0 };
 const range = { from: Buffer.from('a/'), to: Buffer.from('a0') };
 const request = (fields: object) =>
-  ({ operation: Object.keys(fields)[0], keyspace: 'shop', key: own, ...fields }) as Request;
+  ({ operation: Object.keys(fields)[0], keyspace: 'shop', key: own, ...fields }) as unknown as Request;
 const ALL: Right[] = ['read', 'write', 'watch', 'administer'];
 
 it.each<[object, Right[]]>([
@@ -20,7 +20,7 @@ it.each<[object, Right[]]>([
   [{ put, condition: { kind: 'CONDITION_NONE' } }, ['write']],
   [{ put, condition: { kind: 'CONDITION_ABSENT' } }, ['write', 'read']],
   [{ delete: {}, condition: { kind: 'CONDITION_VERSION' } }, ['write', 'read']],
-  [{ increment: { unread: true } }, ['write']],
+  [{ increment: { unread: true } }, ['write', 'read']],
   [{ increment: {} }, ['write', 'read']],
   [{ touch: {} }, ['write', 'read']],
   [{ batch: { items: [{ key: own, put }] } }, ['write']],
@@ -48,6 +48,7 @@ it.each<object>([
   { scan: { ...range, allKeyspaces: true } },
   { watch: { ...range, allKeyspaces: true } },
   { teleport: {} },
+  {},
 ])('%j reaches beyond a prefix', (fields) => {
   expect(missingRight(only(ALL, 'a/', null), request(fields))).not.toBeNull();
 });

@@ -15,7 +15,7 @@ export const REQUESTS: Readonly<Record<Operation, string>> = {
   watch: 'watch, of the whole range by one grant',
   put: 'write; with a condition, read too',
   delete: 'write; with a condition, read too',
-  increment: 'write; read too, unless it is `unread`',
+  increment: 'write and read',
   touch: 'write and read',
   batch: 'as each of its items; a check needs read',
   salt: 'administer, of the key',
@@ -25,10 +25,10 @@ type Write = Partial<
   Pick<Request, 'put' | 'delete' | 'increment' | 'touch' | 'condition'> & Pick<BatchItem, 'check'>
 >;
 
-/** What depends on the value that is there, or tells it, reads it. */
+/** What depends on the value that is there, or tells it, reads it. An `unread` increment does too: it may overflow. */
 function reads({ condition, increment, touch, check }: Write): boolean {
   const isConditional = Boolean(condition) && condition!.kind !== 'CONDITION_NONE';
-  return isConditional || Boolean(touch ?? check) || (Boolean(increment) && !increment!.unread);
+  return isConditional || Boolean(touch ?? check ?? increment);
 }
 
 function missingOfWrite(rights: Rights, keyspace: string, key: Uint8Array, write: Write): Right | null {
@@ -50,8 +50,7 @@ function missingOfRange(rights: Rights, { keyspace, scan, watch }: Request): Rig
 /** Returns a right that a request needs and the caller has not; null: it is allowed. */
 export function missingRight(rights: Rights, request: Request): Right | null {
   const { operation, keyspace, key, gets, batch } = request;
-  // A request without any operation is the handler's to refuse.
-  if (operation !== undefined && !Object.hasOwn(REQUESTS, operation)) return 'administer';
+  if (!Object.hasOwn(REQUESTS, operation)) return 'administer';
   if ((request.get ?? gets) && !rights.toKey('read', keyspace, key)) return 'read';
   if (gets) for (const each of gets.keys) if (!rights.toKey('read', keyspace, each)) return 'read';
   if (request.salt && !rights.toKey('administer', keyspace, key)) return 'administer';
@@ -59,8 +58,6 @@ export function missingRight(rights: Rights, request: Request): Right | null {
     for (const item of batch.items) {
       const missing = missingOfWrite(rights, keyspace, item.key, item);
       if (missing !== null) return missing;
-      // The receipt of a batch tells every counter.
-      if (item.increment && !rights.toKey('read', keyspace, item.key)) return 'read';
     }
     if (!rights.toKey('write', keyspace, key) && !rights.toKey('read', keyspace, key)) return 'write';
   }

@@ -101,11 +101,13 @@ export class Visit {
   }
 
   #passes(request: Request, stream: ReplyStream): boolean {
+    // Of routers alone.
+    request.sharedReads = 0;
     const error = this.#denial(request) ?? this.#excess(request);
     if (error === null && !request.salt) return true;
     const keyspace = request.keyspace.slice(0, KEYSPACE_BYTES_MAX);
     if (error === null) {
-      this.#house.audit.changed(this.#actor, { salt: request.salt!.copies, keyspace }, 'unknown');
+      this.#house.audit.salted(this.#actor, keyspace);
       return true;
     }
     this.#house.audit.refused({ ...this.#actor, code: error.code, reason: describe(error), keyspace });
@@ -116,7 +118,7 @@ export class Visit {
   #denial(request: Request): RingkeepError | null {
     const right = this.#rights.isEverything ? null : missingRight(this.#rights, request);
     if (right === null) return null;
-    const text = `no role of user ${this.user.name} gives the right ${right} that this ${request.operation} needs`;
+    const text = `no role of user ${this.user.name} gives the right ${right} that this ${request.operation ?? 'request'} needs`;
     return new RingkeepError('PERMISSION_DENIED', text);
   }
 

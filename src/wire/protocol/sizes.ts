@@ -12,6 +12,7 @@ import type { Changes, PeerMessage, Reply, Request, Rows, Salts, Value } from '.
 const NUMBER = 12;
 /** Tag and length of a nested field. */
 const NESTED = 8;
+const NAMES_BYTES = 512;
 
 /** UTF-16 units to UTF-8 bytes, at most. */
 function text(value: string): number {
@@ -53,8 +54,12 @@ export const CREDIT_BYTES = NESTED + 2 * NUMBER;
 const ITEM_HELD_BYTES = 400;
 
 /** Returns what a request holds in memory beside its fixed cost: keys, values, and the objects of a batch. */
-export function heldBytes({ key, put, batch, gets, idempotencyKey, scan, watch }: Request): number {
+export function heldBytes(request: Request): number {
+  const { key, put, batch, gets, idempotencyKey, scan, watch, keyspace, clientId, traceParent } = request;
   let size = key.length + (put?.value.length ?? 0) + (idempotencyKey?.length ?? 0);
+  // These are short, and part of what any request costs, unless somebody means harm.
+  const names = keyspace.length + clientId.length + traceParent.length + (scan?.view?.length ?? 0);
+  if (names > NAMES_BYTES) size += names;
   const range = scan ?? watch;
   if (range) size += (range.from?.length ?? 0) + (range.to?.length ?? 0) + (scan?.cursor.length ?? 0);
   for (const item of batch?.items ?? []) {

@@ -23,7 +23,7 @@ export interface Host {
    * Takes a slot for a long-lived stream or a unary call, and returns what gives it back.
    * @throws RingkeepError OVERLOADED, SHUTTING_DOWN
    */
-  takeSlot(of: 'streams' | 'calls'): () => void;
+  takeSlot(of: 'streams' | 'calls', origin: Origin): () => void;
 }
 
 /**

@@ -7,7 +7,7 @@ import { createServer as createHttp, type IncomingMessage, type ServerResponse }
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import type { Registry } from '../../common/metrics.ts';
 import { checkListen, formatAddress } from '../dial/index.ts';
-import { type Arrival, type Guard, isMember } from './guard.ts';
+import { type Guard, isMember } from './guard.ts';
 import { Port, peerOf } from './port.ts';
 
 /** What `/healthz` answers: 200 when `healthy`, else 503; all of it as JSON. */
@@ -54,7 +54,7 @@ function refuse(error: unknown, response: ServerResponse): void {
 
 async function answer(
   options: HttpOptions,
-  arrival: Arrival | undefined,
+  port: Port,
   request: IncomingMessage,
   response: ServerResponse,
 ): Promise<void> {
@@ -68,7 +68,8 @@ async function answer(
       .writeHead(404, { 'content-type': 'text/plain' })
       .end(`GET one of ${known.join(', ')}\n`);
   const { authorization = '' } = request.headers;
-  const caller = await guard?.admit({ call: `GET ${path}`, arrival, hello: null, authorization });
+  const peer = peerOf(request.socket);
+  const caller = guard && (await port.admit(peer, { call: `GET ${path}`, hello: null, authorization }));
   const json = { 'content-type': 'application/json' };
   if (path === '/metrics') {
     const text = await options.registry.metrics();
@@ -76,7 +77,8 @@ async function answer(
   } else if (path === '/healthz') {
     const health = options.health();
     // A probe needs no more, and has no credentials.
-    const shown = arrival?.isSecure && !isMember(caller) ? { healthy: health.healthy } : health;
+    const shown =
+      port.arrivalOf(peer)?.isSecure !== false && !isMember(caller) ? { healthy: health.healthy } : health;
     response.writeHead(health.healthy ? 200 : 503, json).end(`${JSON.stringify(shown)}\n`);
   } else {
     const text = await pages[path]!();
@@ -104,9 +106,7 @@ export async function createHttpServer(options: HttpOptions): Promise<HttpServer
   });
   server.on('request', (request: IncomingMessage, response: ServerResponse) => {
     request.resume();
-    answer(options, port.arrivalOf(peerOf(request.socket)), request, response).catch((error) =>
-      refuse(error, response),
-    );
+    answer(options, port, request, response).catch((error) => refuse(error, response));
   });
   const bound = await port.bind(where);
   // It keeps its time limits only from this event on.

@@ -5,9 +5,10 @@
 import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
-import { HANDSHAKES_MAX } from '../../common/limits.ts';
 import { type Address, cannotListen, PREFACE_BYTES, PREFACES, type StreamName } from '../dial/index.ts';
-import type { Arrival, Guard } from './guard.ts';
+import type { Caller } from '../protocol/index.ts';
+import type { Arrival, Guard, Knock } from './guard.ts';
+import { Strangers } from './strangers.ts';
 import { TlsDoor } from './tls-door.ts';
 
 const NAMES = Object.keys(PREFACES) as StreamName[];
@@ -44,15 +45,28 @@ export class Port {
   readonly #options: PortOptions;
   readonly #listeners: Server[] = [];
   readonly #connections = new Map<string, Connection>();
-  /** The timers of those that have not shown what they carry, the oldest first. */
-  readonly #unknown = new Map<Socket, NodeJS.Timeout>();
+  readonly #strangers: Strangers;
   readonly #door: TlsDoor | undefined;
 
   constructor(options: PortOptions) {
     this.#options = options;
+    this.#strangers = new Strangers(options.helloTimeoutMs, options.guard !== undefined);
     this.#door =
       options.guard &&
       new TlsDoor(options.guard, options.alpn, (socket, arrival) => this.#look(socket, arrival));
+  }
+
+  /** Asks the guard, which it must have, about a call on a connection. That stays open once somebody has signed in on it. */
+  admit(peer: string, knock: Omit<Knock, 'arrival'>): Caller | Promise<Caller> {
+    const connection = this.#connections.get(peer);
+    const arrival = connection?.arrival ?? undefined;
+    const admitted = (caller: Caller): Caller => {
+      // Plain text is admitted only while it may do anything.
+      if (caller.kind !== 'anybody' || !arrival!.isSecure) this.#strangers.delete(connection!.socket);
+      return caller;
+    };
+    const caller = this.#options.guard!.admit({ ...knock, arrival });
+    return caller instanceof Promise ? caller.then(admitted) : admitted(caller);
   }
 
   /** Returns what is known of an open connection, by `peerOf`. */
@@ -110,14 +124,9 @@ export class Port {
     if (this.#connections.has(peer)) return void socket.destroy();
     const connection: Connection = { socket, arrival: null };
     this.#connections.set(peer, connection);
-    if (this.#door !== undefined && this.#unknown.size >= HANDSHAKES_MAX)
-      this.#drop(this.#unknown.keys().next().value!);
-    this.#unknown.set(
-      socket,
-      setTimeout(() => this.#drop(socket), this.#options.helloTimeoutMs),
-    );
+    this.#strangers.add(socket);
     socket.once('close', () => {
-      this.#stopTimer(socket);
+      this.#strangers.delete(socket);
       this.#connections.delete(peer);
       if (connection.arrival?.isSecure === false) this.#options.guard?.countPlain(-1);
     });
@@ -135,16 +144,6 @@ export class Port {
     });
   }
 
-  #stopTimer(socket: Socket): void {
-    clearTimeout(this.#unknown.get(socket));
-    this.#unknown.delete(socket);
-  }
-
-  #drop(socket: Socket): void {
-    this.#stopTimer(socket);
-    socket.destroy();
-  }
-
   /** Hands a connection on by its first bytes; with TLS `socket` is the one within. */
   #look(socket: Socket, arrival: Arrival): void {
     const connection = this.#connections.get(peerOf(socket));
@@ -155,7 +154,7 @@ export class Port {
       const text = head.toString('latin1', 0, PREFACE_BYTES);
       const name = NAMES.find((each) => PREFACES[each].startsWith(text) && this.#options.takesFrames(each));
       if (name !== undefined && text.length < PREFACE_BYTES) return;
-      this.#stopTimer(connection.socket);
+      if (this.#door === undefined || arrival.certificate !== null) this.#strangers.delete(connection.socket);
       if (connection.socket.destroyed) return;
       connection.arrival = arrival;
       if (!arrival.isSecure) this.#options.guard?.countPlain(1);

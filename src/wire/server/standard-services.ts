@@ -9,7 +9,7 @@ import type { MethodDefinition, Server, UntypedHandleCall } from '@grpc/grpc-js'
 import type { PackageDefinition } from '@grpc/proto-loader';
 import type { HealthImplementation } from 'grpc-health-check';
 import type { RingkeepError } from '../../common/errors.ts';
-import { DECODED_AS } from '../codecs/index.ts';
+import { DECODED_AS, short } from '../codecs/index.ts';
 import { toFailure } from '../protocol/index.ts';
 import { type Host, type Origin, whenAdmitted } from './host.ts';
 import { toStatus } from './unary.ts';
@@ -68,7 +68,7 @@ function addLazily(server: Server, host: Host, types: Record<string, string>, ad
         whenAdmitted(host, [path.slice(path.lastIndexOf('.') + 1), call, null], serve, refuse);
       },
       (response) => method().responseSerialize(response),
-      (bytes) => method().requestDeserialize(bytes),
+      (bytes) => method().requestDeserialize(short(bytes)),
       type,
     );
   }

@@ -25,6 +25,7 @@ import {
   type EndSink,
   type Hello,
   type KeyValueHandler,
+  makeHello,
   type NodeMessage,
   type Peer,
   type PeerBatch,
@@ -104,7 +105,7 @@ class ServerStream<Item, Message, Sink extends EndSink = EndSink> implements Str
     });
     // grpc-js turns it into the call's status; 'cancelled' follows.
     call.on('error', () => {});
-    this.#orFail(() => call.once('cancelled', host.takeSlot('streams')));
+    this.#orFail(() => call.once('cancelled', host.takeSlot('streams', call)));
   }
 
   get bufferedBytes(): number {
@@ -122,6 +123,7 @@ class ServerStream<Item, Message, Sink extends EndSink = EndSink> implements Str
 
   /** Reads a stream that the caller writes to. It fails unless the caller is accepted in time, and before it is done writing. */
   read<Received>(onMessage: (message: Received) => void, onHalfClose: () => void): void {
+    if (this.#ended) return;
     this.#helloTimer = setTimeout(() => {
       this.fail(new RingkeepError('DEADLINE_EXCEEDED', 'no hello came'));
     }, this.#host.limits.helloTimeoutMs);
@@ -589,6 +591,13 @@ export function serveAttach(
       );
     });
   };
+  // A node's first message may be very large once it is decoded: its certificate is looked at before.
+  whenAdmitted(
+    host,
+    ['Control/Attach', call, makeHello({ role: 'node' })],
+    () => {},
+    (error) => stream.fail(error),
+  );
   stream.read(receive, () => stream.close());
   return stream;
 }

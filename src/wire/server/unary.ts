@@ -332,7 +332,7 @@ export class UnaryMethods {
         serve(call, this.#peerOf(call, caller), { answer, fail, orFail });
       };
       orFail(() => {
-        release = this.#host.takeSlot('calls');
+        release = this.#host.takeSlot('calls', call);
         whenAdmitted(this.#host, [name, call, call.request.hello], admitted, refuse);
       });
     };

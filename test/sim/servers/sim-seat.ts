@@ -43,6 +43,7 @@ export class SimSeat {
   /** From when a controller run is being opened; its store, from when it is open. */
   private run: { readonly seat: SeatKey; store: TermStore | null } | null = null;
   private lastTerm = 0;
+  private lastStore: TermStore | null = null;
   private isLooking = false;
   private looksAgain = false;
   private cancelLook = (): void => {};
@@ -164,12 +165,17 @@ export class SimSeat {
     try {
       const head = yield* call(this.times.storeCallMs, () => etcd.keys.head);
       const store = new TermStore(this.around, seat, head, (why) => isPresent() && this.endRun(why));
-      const state = yield* store.transact(() => etcd.topology.state());
+      this.lastStore?.abandon();
+      const state = yield* store.transact(() => {
+        if (seat.term === this.lastTerm) etcd.moveHead();
+        return etcd.topology.state();
+      });
       if (!mayAct()) return;
       run.store = store;
       this.candidacy.began();
       this.note(seat.term === this.lastTerm ? 'begun again in its term' : 'begun', seat);
       this.lastTerm = seat.term;
+      this.lastStore = store;
       const waitedMs = this.hearing.waited(process.now());
       this.desk.open({ store, state, term: seat.term, mayAct, ...(waitedMs && { waitedMs }) });
     } catch (error) {

@@ -95,6 +95,10 @@ export class TermStore {
     }
   }
 
+  abandon(): void {
+    this.lost ??= new RingkeepError('UNAVAILABLE', 'a later run has begun');
+  }
+
   /** The fence. */
   isInTerm({ seat }: EtcdKeys): boolean {
     return seat?.term === this.seat.term;

@@ -1,0 +1,20 @@
+import { expect, it } from 'vitest';
+import { Passwords } from './passwords.ts';
+
+it('lets a network that has used up its hashes learn nothing from a password that is remembered', async () => {
+  const passwords = new Passwords();
+  // Cheap to check, and nobody's.
+  const cheap = `scrypt$2$1$1$AA$${Buffer.alloc(32).toString('base64url')}`;
+  const hash = await passwords.hash('correct horse');
+  const check = (host: string, password: string) =>
+    passwords.check(host, 'ada', password, hash).catch(({ code }) => code);
+  expect(await check('10.0.0.1', 'correct horse')).toBe(true);
+  for (let n = 1; n <= 10; n++)
+    expect(await passwords.check(`2001:db8::${n}`, `user${n}`, 'guess', cheap)).toBe(false);
+  const host = '2001:db8::a:b:c:d';
+  expect([await check(host, 'wrong horse'), await check(host, 'correct horse')]).toEqual([
+    'RATE_LIMITED',
+    'RATE_LIMITED',
+  ]);
+  expect(await check('2001:db8:0:1::1', 'correct horse')).toBe(true);
+});

@@ -1,0 +1,59 @@
+/**
+ * The connections of a port that nobody has vouched for yet: they have not said what they carry, or with a guard nobody has signed in on them.
+ * INVARIANT: each ends within the time of a hello. With bounds, their number and what they have sent together stay within those.
+ */
+import type { Socket } from 'node:net';
+import { HANDSHAKES_MAX, STRANGER_BYTES_MAX } from '../../common/limits.ts';
+
+/** HTTP/2 reads a socket without a word to JavaScript, so it has to be looked at. */
+const LOOK_MS = 20;
+
+/** See the head of this file. */
+export class Strangers {
+  readonly #timeoutMs: number;
+  readonly #isBounded: boolean;
+  /** The oldest first. */
+  readonly #timers = new Map<Socket, NodeJS.Timeout>();
+  #looking: NodeJS.Timeout | undefined;
+
+  constructor(timeoutMs: number, isBounded: boolean) {
+    this.#timeoutMs = timeoutMs;
+    this.#isBounded = isBounded;
+  }
+
+  add(socket: Socket): void {
+    if (this.#isBounded) {
+      if (this.#timers.size >= HANDSHAKES_MAX) this.#drop(this.#timers.keys().next().value!);
+      this.#looking ??= setInterval(() => this.#look(), LOOK_MS);
+    }
+    this.#timers.set(
+      socket,
+      setTimeout(() => this.#drop(socket), this.#timeoutMs),
+    );
+  }
+
+  /** It is none any more, or is closed. */
+  delete(socket: Socket): void {
+    clearTimeout(this.#timers.get(socket));
+    this.#timers.delete(socket);
+    if (this.#timers.size > 0) return;
+    clearInterval(this.#looking);
+    this.#looking = undefined;
+  }
+
+  #drop(socket: Socket): void {
+    this.delete(socket);
+    socket.destroy();
+  }
+
+  #look(): void {
+    let bytes = 0;
+    for (const { bytesRead } of this.#timers.keys()) bytes += bytesRead;
+    if (bytes <= STRANGER_BYTES_MAX) return;
+    for (const socket of [...this.#timers.keys()].sort((a, b) => b.bytesRead - a.bytesRead)) {
+      if (bytes <= STRANGER_BYTES_MAX) return;
+      bytes -= socket.bytesRead;
+      this.#drop(socket);
+    }
+  }
+}
