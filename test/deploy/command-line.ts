@@ -12,6 +12,7 @@ export interface ServerFlags {
   readonly httpListen?: string;
   readonly advertise?: string;
   readonly topology?: string;
+  readonly certs?: string;
   readonly router?: readonly string[];
   readonly initialNodes?: number;
 }
@@ -26,8 +27,9 @@ export async function parseServer(args: readonly string[]): Promise<ServerFlags>
   command.action(() => {}).configureOutput({ outputError: () => {} });
   await program.parseAsync(argv);
   const flags = command.opts<ServerFlags>();
-  if (command.name() === 'router') settingsOf({ ...flags, ...(flags.data && { dataDirectory: flags.data }) });
-  else checkOwnAddresses(flags, true);
+  const own = { ...flags, security: flags.certs === undefined ? undefined : { certs: flags.certs } };
+  if (command.name() === 'router') settingsOf({ ...own, ...(flags.data && { dataDirectory: flags.data }) });
+  else checkOwnAddresses(own, true);
   for (const address of flags.router ?? []) parseAddress(address);
   return flags;
 }

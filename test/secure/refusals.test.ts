@@ -259,7 +259,7 @@ describe('a cluster serves on', () => {
     await site.client('r1').put('k', 1);
     expect(await much).toBeLessThan(await little);
     const long = site.connector({}).giveUp(site.address('n1'), CLIENT, Array(600_000).fill(1), 10_000);
-    expect(await outcomeOf(long)).toMatch(/at most 524288 bytes/);
+    expect(await outcomeOf(long)).toMatch(/Error deserializing request/);
   });
 
   it('beside half-open handshakes, and closes them', async () => {

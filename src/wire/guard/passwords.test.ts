@@ -4,7 +4,7 @@ import { Passwords } from './passwords.ts';
 it('lets a network that has used up its hashes learn nothing from a password that is remembered', async () => {
   const passwords = new Passwords();
   // Cheap to check, and nobody's.
-  const cheap = `scrypt$2$1$1$AA$${Buffer.alloc(32).toString('base64url')}`;
+  const cheap = `scrypt$16$1$1$AA$${Buffer.alloc(32).toString('base64url')}`;
   const hash = await passwords.hash('correct horse');
   const check = (host: string, password: string) =>
     passwords.check(host, 'ada', password, hash).catch(({ code }) => code);

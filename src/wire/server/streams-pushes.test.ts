@@ -50,6 +50,7 @@ function topology(revision: number, full: boolean, reason = ''): Topology {
     acks: { cluster: 'ACK_LEADER', keyspaces: [{ keyspace: 'orders', ack: 'ACK_ALL' }] },
     moves: { bytesPerSecond: 2 ** 40, perNode: 3, lostAfterSeconds: 60, automatic: true, leaderZone: 'a' },
     routers: [],
+    access: null,
     full,
     nodes: [{ ...node, alive: false, reason }],
     records: [
