@@ -14,7 +14,7 @@ import {
   resolveCluster,
 } from '#src/cli/shared/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
-import { masked } from '#src/common/secrets.ts';
+import { maskedUrl } from '#src/common/secrets.ts';
 import { toJson } from '#src/common/text.ts';
 import { aligned } from '../report/index.ts';
 import {
@@ -82,7 +82,7 @@ function commandOf(flags: ChaosFlags, { seed }: ChaosSummary): string {
     : { nodes, partitions, 'replication-factor': replicationFactor };
   const size = url === undefined ? own : {};
   const options = {
-    url: url && masked(url),
+    url: url && maskedUrl(url),
     ...(faults === undefined ? { scenario } : { faults }),
     mixed,
     together,

@@ -11,3 +11,8 @@ export function masked(text: string): string {
   const rest = text.includes('@') ? text.replace(USER, '***@') : text;
   return rest.replace(PARAMETER, '***').replace(TOKEN, '***');
 }
+
+/** The same for a text that is one URL, whose password may have spaces, and whose scheme may be missing. */
+export function maskedUrl(url: string): string {
+  return masked(url.replace(/^(\w+:\/\/)?.*@/s, '$1***@'));
+}

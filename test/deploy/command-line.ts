@@ -27,7 +27,10 @@ export async function parseServer(args: readonly string[]): Promise<ServerFlags>
   command.action(() => {}).configureOutput({ outputError: () => {} });
   await program.parseAsync(argv);
   const flags = command.opts<ServerFlags>();
-  const own = { ...flags, security: flags.certs === undefined ? undefined : { certs: flags.certs } };
+  const own = {
+    ...flags,
+    security: flags.certs === undefined ? undefined : { certs: flags.certs, allowPlain: false },
+  };
   if (command.name() === 'router') settingsOf({ ...own, ...(flags.data && { dataDirectory: flags.data }) });
   else checkOwnAddresses(own, true);
   for (const address of flags.router ?? []) parseAddress(address);

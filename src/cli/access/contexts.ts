@@ -6,7 +6,7 @@ import { resolve } from 'node:path';
 import { type Command, Option } from 'commander';
 import { ADMIN } from '../../common/access/index.ts';
 import { certificateFiles } from '../../common/disk/certificate-files.ts';
-import { masked } from '../../common/secrets.ts';
+import { maskedUrl } from '../../common/secrets.ts';
 import { parseClusterUrl, parseUrlAccess } from '../../wire/dial/index.ts';
 import {
   type AccessFlags,
@@ -62,7 +62,7 @@ export function withWholePaths({ ca, cert, key, tokenFile, ...rest }: Stored): S
 
 function shown(name: string, { url, ca, token, tokenFile, cert }: Context) {
   const by = token !== undefined ? 'login' : tokenFile !== undefined ? 'token file' : cert && 'certificate';
-  return { name, url: masked(url), ca: ca ?? null, by: by ?? null, current: name === currentContext() };
+  return { name, url: maskedUrl(url), ca: ca ?? null, by: by ?? null, current: name === currentContext() };
 }
 
 function checkUrl(url: string, news: Stored): boolean {
@@ -110,7 +110,7 @@ async function use(
   const text =
     name === undefined
       ? 'There is no current context.'
-      : `Commands go to ${masked(contextNamed(config, name).url)}.`;
+      : `Commands go to ${maskedUrl(contextNamed(config, name).url)}.`;
   writeConfig({ ...config, current: name ?? null });
   await printResult(flags, { current: name ?? null }, text);
   const overruling = ['RINGKEEP_URL', 'RINGKEEP_CONTEXT'].find((variable) => process.env[variable]);

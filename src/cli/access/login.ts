@@ -10,6 +10,7 @@ import {
   type Context,
   currentContext,
   duration,
+  environmentFor,
   type Found,
   findStored,
   note,
@@ -58,14 +59,14 @@ async function tokenFor(
   found: Found,
   command: Command,
 ): Promise<Login> {
-  const [ofUrl, ofEnvironment] = [parseUrlAccess(found.url), storedInEnvironment()];
+  const [ofUrl, ofEnvironment] = [parseUrlAccess(found.url), environmentFor(found)];
   const token = flags.tokenFile === undefined ? ofUrl.token : readSecret('token', flags.tokenFile);
   if (token !== undefined && name !== undefined)
     command.error('error: a token names its user: leave the name out');
   if (token !== undefined) return { token: token.trim(), tokenBy: 'token' };
   const username = name ?? ofUrl.username ?? ofEnvironment.username;
   if (username === undefined) return command.error('error: name a user, or a token with --token-file <file>');
-  const known = flags.passwordFile === undefined && (ofUrl.password ?? process.env.RINGKEEP_PASSWORD);
+  const known = flags.passwordFile === undefined && (ofUrl.password ?? ofEnvironment.password);
   const password = known || (await passwordOf(username, flags.passwordFile, '--password-file'));
   const changed = await give(signedIn(flags, found, { username, password }), {
     order: 'login',

@@ -180,12 +180,14 @@ export interface Renewal {
   readonly days?: number;
   /** Only what ends within so many days; default: all holders. The authority is renewed where it would end before them. */
   readonly withinDays?: number;
+  /** Says by the name of a file whether it is renewed; default: all are. */
+  readonly takes?: (file: string) => boolean;
 }
 
 /** Signs the certificates of a directory anew, with their keys and names. @throws RingkeepError INVALID_ARGUMENT */
 export async function renew(
   directory: string,
-  { days = HOLDER_DAYS, withinDays }: Renewal = {},
+  { days = HOLDER_DAYS, withinDays, takes = () => true }: Renewal = {},
 ): Promise<Made[]> {
   const [x509, authority] = [await library(), await openAuthority(directory)];
   const contentOf = ({ subjectName, publicKey, extensions }: X509Certificate) => ({
@@ -206,7 +208,7 @@ export async function renew(
     );
   }
   for (const name of readdirSync(directory)
-    .filter((one) => HOLDER_FILE.test(one))
+    .filter((one) => HOLDER_FILE.test(one) && takes(one))
     .sort()) {
     const file = join(directory, name);
     let old: X509Certificate;

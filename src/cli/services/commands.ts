@@ -21,7 +21,7 @@ import type { RouterOptions } from '../../router/index.ts';
 import { formatAddress, parseClusterUrl } from '../../wire/dial/index.ts';
 import { count, given, newClusterAckOption, type SetStatus, withJson } from '../shared/index.ts';
 import { type ProcessFlags, runService } from './process.ts';
-import { type SecurityFlags, secured, withSecurity } from './security.ts';
+import { type SecurityFlags, securityIn, startClosed, withSecurity } from './security.ts';
 
 const NODES_MAX = 1_000;
 /** Sizes of logs: a few records to a terabyte. */
@@ -152,10 +152,11 @@ export function addNodeCommand(program: Command, done: SetStatus): void {
         routers,
         peers: peer,
         ...(join && { joins: true }),
-        security: secured(flags, data),
+        security: securityIn(flags),
       };
       // Loaded only where it runs: a router and the help do without it.
-      const start = async (log: Log) => (await import('../../node/node.ts')).startNode({ ...options, log });
+      const start = async (log: Log) =>
+        startClosed((await import('../../node/node.ts')).startNode, { ...options, log });
       done(await runService('node', flags, start));
     });
 }
@@ -205,10 +206,10 @@ export function addRouterCommand(program: Command, done: SetStatus): void {
         ...given({ dataDirectory: data, ack: ack && ACKS[ack] }),
         etcd,
         peers: peer,
-        security: secured(flags, data),
+        security: securityIn(flags),
       };
       const start = async (log: Log) =>
-        (await import('../../router/index.ts')).startRouter({ ...options, log });
+        startClosed((await import('../../router/index.ts')).startRouter, { ...options, log });
       done(await runService('router', flags, start));
     });
 }

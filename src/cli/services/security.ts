@@ -1,5 +1,5 @@
 /** The options that make a node or a router secure, and what the process does for its files then. */
-import { chmodSync, existsSync } from 'node:fs';
+import { chmodSync } from 'node:fs';
 import { type Command, Option } from 'commander';
 import type { SecurityOptions } from '../../wire/guard/index.ts';
 
@@ -27,17 +27,26 @@ export function withSecurity(command: Command): Command {
     .option('--audit-log <file>', 'default: audit.jsonl in the data directory');
 }
 
-/** Returns what the flags say; undefined: nothing. From then on no other user of the machine gets at the files of this process. */
-export function secured(flags: SecurityFlags, directory: string | undefined): SecurityOptions | undefined {
+/** Returns what the flags say; undefined: nothing. */
+export function securityIn(flags: SecurityFlags): SecurityOptions | undefined {
   const { certs, tlsCa: ca, tlsCert: cert, tlsKey: key, tlsMin, allowPlain, auditLog } = flags;
   const options = { certs, ca, cert, key, tlsMin, allowPlain, auditLog };
-  if (Object.values(options).every((value) => value === undefined)) return undefined;
+  return Object.values(options).some((value) => value !== undefined) ? options : undefined;
+}
+
+/** Starts a process whose files, if it is secure, no other user of the machine gets at. Only a start shows that the directory is its own. */
+export async function startClosed<Options extends { security: unknown; dataDirectory?: string }, Service>(
+  start: (options: Options) => Promise<Service>,
+  options: Options,
+): Promise<Service> {
+  if (options.security === undefined) return start(options);
   process.umask(0o077);
+  const service = await start(options);
   try {
-    if (directory !== undefined && existsSync(directory)) chmodSync(directory, 0o700);
+    if (options.dataDirectory !== undefined) chmodSync(options.dataDirectory, 0o700);
   } catch (error) {
     // A volume that belongs to somebody else; what is made in it is this user's alone.
-    if ((error as NodeJS.ErrnoException).code !== 'EPERM') throw error;
+    if (!['EPERM', 'ENOENT'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
   }
-  return options;
+  return service;
 }

@@ -1,7 +1,7 @@
 /** How a command reaches its cluster: by a client that is always closed, or by the calls of administration. */
 import { type ConnectOptions, connect, type Keyspace, type RingkeepClient } from '../../client/index.ts';
 import { assert, RingkeepError } from '../../common/errors.ts';
-import { masked } from '../../common/secrets.ts';
+import { maskedUrl } from '../../common/secrets.ts';
 import { formatAddress, grpcConnector, parseClusterUrl } from '../../wire/dial/index.ts';
 import { type Connector, describe, makeHello, type StatusReply } from '../../wire/protocol/index.ts';
 import type { ClusterOptions, KeyspaceFlags } from './options.ts';
@@ -26,7 +26,7 @@ function reasonOf(error: RingkeepError): string {
  */
 export function unreachable(url: string, error: RingkeepError): RingkeepError {
   if (error.code !== 'UNAVAILABLE' && error.code !== 'DEADLINE_EXCEEDED') return error;
-  const text = `no cluster answers at ${masked(url)}: ${reasonOf(error)}; start one with \`ringkeep up\`, or name it with --url`;
+  const text = `no cluster answers at ${maskedUrl(url)}: ${reasonOf(error)}; start one with \`ringkeep up\`, or name it with --url`;
   return new RingkeepError('UNAVAILABLE', text, 'not_applied', { cause: error });
 }
 

@@ -56,6 +56,14 @@ it('takes flags before the environment, and that before the current context', ()
   expect(reached({ context: 'a', tokenFile: join(folder, 'token') })).toContain('of-file');
 });
 
+it('sends the token of the environment to no context of another cluster', () => {
+  writeFileSync(configFile(), JSON.stringify({ contexts: { b: { url: 'ringkeeps://b:1' } } }));
+  vi.stubEnv('RINGKEEP_TOKEN', 'of-environment');
+  expect(reached({ context: 'b' })).toContain('of-environment');
+  vi.stubEnv('RINGKEEP_URL', 'ringkeeps://a:1');
+  expect(reached({ context: 'b' })).toContain('nobody');
+});
+
 it('refuses to send credentials to other addresses, or in plain text', () => {
   expect(() => reached({ context: 'a', url: 'ringkeeps://b:1' })).toThrow('other addresses');
   expect(() => reached({ url: 'ringkeep://a:1', tokenFile: 'token' })).toThrow('only by TLS');

@@ -114,6 +114,12 @@ export function storedInEnvironment(): Stored & SignIn {
   return given({ ca, cert, key, token, ...(token === undefined && { username, password }) });
 }
 
+/** The same for a cluster that was found: nothing, if that is by a context and RINGKEEP_URL names another one. */
+export function environmentFor({ url, context }: Found): Stored & SignIn {
+  const own = fromEnvironment('URL');
+  return context !== undefined && own !== undefined && !isWithin(url, own) ? {} : storedInEnvironment();
+}
+
 /** Tells whether something names who signs in. */
 export function signsIn({ token, tokenFile, username, cert }: SignIn): boolean {
   return (token ?? tokenFile ?? username ?? cert) !== undefined;
@@ -150,7 +156,7 @@ export function reachOfFound(flags: AccessFlags, found: Found, signIn?: SignIn):
     if (flags.urlFrom !== 'default' || context !== undefined)
       throw invalid(`${url} is plain text, and credentials are sent only by TLS: write ringkeeps://`);
   }
-  const later = [storedInEnvironment(), stored];
+  const later = [environmentFor(found), stored];
   const sources: (Stored & SignIn)[] = [
     ofFlags,
     ofUrl,

@@ -114,6 +114,7 @@ export class Cluster {
     this.#nodes = this.#layout.nodeNames().map((name) => this.#newNode(name, '--router'));
     const { topology, away } = await this.#startNodes();
     this.#started = true;
+    this.#layout.isSwitching = false;
     this.#layout.save(this.#addresses(), true);
     this.#watch();
     return {

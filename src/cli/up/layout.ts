@@ -184,6 +184,8 @@ export class Layout {
   readonly directory: string;
   readonly ephemeral: boolean;
   readonly secure: boolean;
+  /** It was open, and is saved as such until it has run securely once. */
+  isSwitching: boolean;
   shape: Shape;
   readonly routers: Routers;
   /** Whether it already held a cluster. */
@@ -205,6 +207,7 @@ export class Layout {
     this.directory = directory;
     this.ephemeral = ephemeral;
     this.secure = wanted.secure === true || saved?.secure === true;
+    this.isSwitching = this.secure && saved?.formed === true && !saved.secure;
     const formed = saved?.formed === true ? saved : null;
     this.shape = formed === null ? newShape(wanted) : keepShape(formed, wanted);
     this.routers = new Routers(directory, formed, wanted);
@@ -289,7 +292,8 @@ export class Layout {
 
   /** Writes the shape and the addresses, whole or not at all. `formed`: the shape is not to change any more. */
   save(addresses: Addresses, formed: boolean): void {
-    const kind = this.secure ? { format: FORMAT, secure: true } : { format: FORMAT_OPEN };
+    const kind =
+      this.secure && !this.isSwitching ? { format: FORMAT, secure: true } : { format: FORMAT_OPEN };
     const saved: Saved = { ...kind, formed, ...this.shape, ...this.routers.shape, addresses };
     replaceFile(join(this.directory, SHAPE_NAME), JSON.stringify(saved, null, 2));
     this.#saved = saved;

@@ -17,6 +17,9 @@ const DAY_MS = 24 * 3_600_000;
 /** Before anybody warns of them. */
 const RENEW_WITHIN_MS = 2 * CERTIFICATE_WARNING_MS;
 
+/** Those of other users were given the life that they have. */
+const isOwn = (file: string): boolean => !file.startsWith('user-') || file === `user-${ADMIN}.crt`;
+
 /** Returns the folder of the certificates. */
 export function certsIn(directory: string): string {
   return join(directory, CERTS_NAME);
@@ -41,10 +44,12 @@ export async function provideCertificates(directory: string, names: readonly str
     );
     if (!isThere) await issue(certs, holder);
   }
-  const isDue = usable.some(({ expiresAt }) => expiresAt! < Date.now() + RENEW_WITHIN_MS);
+  const isDue = usable.some(
+    ({ role, name, expiresAt }) => isOwn(`${role}-${name}.crt`) && expiresAt! < Date.now() + RENEW_WITHIN_MS,
+  );
   // Who has taken the authority's key away renews them there, and is warned by `status`.
   if (isDue && existsSync(join(certs, 'ca.key')))
-    await renew(certs, { withinDays: RENEW_WITHIN_MS / DAY_MS });
+    await renew(certs, { withinDays: RENEW_WITHIN_MS / DAY_MS, takes: isOwn });
 }
 
 /** Does the same every day, for as long as this process runs. */

@@ -277,6 +277,7 @@ export class EtcdSeat {
       const onLost = (error: RingkeepError) => isPresent() && this.#endRun(describe(error));
       const timeoutMs = timesOf(this.#leaseMs).storeCallMs;
       const store = await openEtcdTopologyStore(client, { term, timeoutMs, onLost });
+      if (!isPresent()) return;
       // The term keeps out the late writes of other terms, but not those of an earlier run in this one.
       this.#last?.store.abandon();
       const state = await (term === this.#last?.term ? store.mark() : loadStore(store));

@@ -5,7 +5,7 @@
  */
 import { isIPv4, isIPv6 } from 'node:net';
 import { RingkeepError } from '../../common/errors.ts';
-import { masked } from '../../common/secrets.ts';
+import { maskedUrl } from '../../common/secrets.ts';
 
 /** `host` carries no brackets; `port` is 1 to 65535, or 0 where a free port is asked for. */
 export interface Address {
@@ -18,10 +18,7 @@ const CLUSTER_URL =
 const HOST_NAME = /^(?=.{1,253}$)[A-Za-z0-9_]([A-Za-z0-9_-]{0,62})(\.[A-Za-z0-9_]([A-Za-z0-9_-]{0,62}))*\.?$/;
 
 function invalid(text: string, why: string): RingkeepError {
-  return new RingkeepError(
-    'INVALID_ARGUMENT',
-    `address "${masked(text).replace(/^[^/]*@/, '***@')}": ${why}`,
-  );
+  return new RingkeepError('INVALID_ARGUMENT', `address "${maskedUrl(text)}": ${why}`);
 }
 
 function parsePort(text: string, port: string, lowest: 0 | 1): number {

@@ -16,5 +16,7 @@ it('lets a network that has used up its hashes learn nothing from a password tha
     'RATE_LIMITED',
     'RATE_LIMITED',
   ]);
-  expect(await check('2001:db8:0:1::1', 'correct horse')).toBe(true);
+  const hers = check('2001:db8:0:1::1', 'correct horse');
+  expect(await check(host, 'correct horse')).toBe('RATE_LIMITED');
+  expect(await hers).toBe(true);
 });

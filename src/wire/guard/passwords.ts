@@ -72,8 +72,6 @@ export class Passwords {
       .digest('base64');
     if (this.#right.get(user) === id) return true;
     this.#right.delete(user);
-    const running = this.#checks.get(id);
-    if (running !== undefined) return running;
     const now = performance.now();
     const budget = keptIn(
       this.#budgets,
@@ -85,6 +83,8 @@ export class Passwords {
       throw new RingkeepError('RATE_LIMITED', 'too many wrong passwords from this host', 'not_applied', {
         retryAfterMs,
       });
+    const running = this.#checks.get(id);
+    if (running !== undefined) return running;
     const check = this.#inTurn(() => matches(password, hash ?? this.#nobody));
     budget.take(1, now);
     this.#checks.set(id, check);

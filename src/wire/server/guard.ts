@@ -41,3 +41,8 @@ export interface Guard {
 export function isMember(caller: Caller | undefined): boolean {
   return caller?.kind === 'node' || caller?.kind === 'router';
 }
+
+/** Whether a connection has shown the certificate of a node or a router. */
+export function isOfMember(arrival: Arrival | undefined): boolean {
+  return arrival?.certificate?.role === 'node' || arrival?.certificate?.role === 'router';
+}

@@ -7,7 +7,7 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { type Address, cannotListen, PREFACE_BYTES, PREFACES, type StreamName } from '../dial/index.ts';
 import type { Caller } from '../protocol/index.ts';
-import type { Arrival, Guard, Knock } from './guard.ts';
+import { type Arrival, type Guard, isOfMember, type Knock } from './guard.ts';
 import { Strangers } from './strangers.ts';
 import { TlsDoor } from './tls-door.ts';
 
@@ -154,7 +154,7 @@ export class Port {
       const text = head.toString('latin1', 0, PREFACE_BYTES);
       const name = NAMES.find((each) => PREFACES[each].startsWith(text) && this.#options.takesFrames(each));
       if (name !== undefined && text.length < PREFACE_BYTES) return;
-      if (this.#door === undefined || arrival.certificate !== null) this.#strangers.delete(connection.socket);
+      if (this.#door === undefined || isOfMember(arrival)) this.#strangers.delete(connection.socket);
       if (connection.socket.destroyed) return;
       connection.arrival = arrival;
       if (!arrival.isSecure) this.#options.guard?.countPlain(1);

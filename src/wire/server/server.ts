@@ -21,8 +21,8 @@ import { type Address, checkListen, formatAddress, type StreamName } from '../di
 import type { ClientMessage, ServerIdentity, ServerMessage, Services, StreamEnd } from '../protocol/index.ts';
 import { ServerLoad } from './admission.ts';
 import { DEFAULT_LIMITS, overloaded, type StreamLimits } from './bounds.ts';
-import type { Guard } from './guard.ts';
-import type { Host, Origin } from './host.ts';
+import { type Guard, isOfMember } from './guard.ts';
+import type { Host } from './host.ts';
 import { Port } from './port.ts';
 import { ServedFrames } from './served-frames.ts';
 import { StandardServices } from './standard-services.ts';
@@ -113,7 +113,8 @@ class ListeningServer implements WireServer {
       limits: { ...DEFAULT_LIMITS, ...options.limits },
       load: new ServerLoad(() => this.#startPeriods()),
       identity: options.identity,
-      takeSlot: (of, origin) => this.#takeSlot(of, guard !== undefined && this.#isOfMember(origin)),
+      takeSlot: (of, origin) =>
+        this.#takeSlot(of, isOfMember(guard && this.#port.arrivalOf(origin.getPeer()))),
       ...(guard && {
         admit: (call, origin, hello) => {
           const authorization = String(origin.metadata?.get('authorization')[0] ?? '');
@@ -213,19 +214,14 @@ class ListeningServer implements WireServer {
     await until(() => this.#port.connections === 0, LAST_WORDS_MS);
   }
 
-  #isOfMember(origin: Origin): boolean {
-    const role = this.#port.arrivalOf(origin.getPeer())?.certificate?.role;
-    return role === 'node' || role === 'router';
-  }
-
   /** Users cannot keep nodes and routers out. */
-  #takeSlot(of: 'streams' | 'calls', isOfMember: boolean): () => void {
+  #takeSlot(of: 'streams' | 'calls', isMember: boolean): () => void {
     if (this.#stopping !== undefined) {
       const retryAfterMs = limits.OVERLOADED_RETRY_AFTER_MS;
       throw new RingkeepError('SHUTTING_DOWN', 'the process is stopping', 'not_applied', { retryAfterMs });
     }
     const max = this.#host.limits[of === 'streams' ? 'streamsMax' : 'unaryMax'];
-    if (this.#slots[of] >= max && !isOfMember) throw overloaded(`the server has as many ${of} as it takes`);
+    if (this.#slots[of] >= max && !isMember) throw overloaded(`the server has as many ${of} as it takes`);
     this.#slots[of] += 1;
     return () => {
       this.#slots[of] -= 1;

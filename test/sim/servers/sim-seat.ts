@@ -165,6 +165,7 @@ export class SimSeat {
     try {
       const head = yield* call(this.times.storeCallMs, () => etcd.keys.head);
       const store = new TermStore(this.around, seat, head, (why) => isPresent() && this.endRun(why));
+      if (!isPresent()) return;
       this.lastStore?.abandon();
       const state = yield* store.transact(() => {
         if (seat.term === this.lastTerm) etcd.moveHead();
