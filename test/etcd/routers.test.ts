@@ -185,7 +185,8 @@ describe.skipIf(lacksEtcd())('routers with etcd', () => {
     await site.kill('n1');
     await site.settled('r1', 'n1');
     await client.txn({ success: found.map(({ key, value }) => put(key, value)) }, 5_000);
-    await soon(() => expect(site.logged('etcd_went_back')).toMatchObject([{ by: 'r1' }]));
+    // The other router may notice it too.
+    await soon(() => expect(site.logged('etcd_went_back').filter(({ by }) => by === 'r1')).toHaveLength(1));
     await soon(() => expect(site.logged('record_rebuilt')).not.toEqual([]));
     await site.settled('r2', 'n1');
   });
