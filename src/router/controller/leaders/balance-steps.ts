@@ -34,7 +34,9 @@ export function balanceLeaders(context: Context, now: number): void {
     const leader = heading?.node ?? record.leader.node;
     if (counts.has(leader)) counts.set(leader, counts.get(leader)! + 1);
     youngest = Math.max(youngest, state.recordSince);
-    const isMovable = isSteady(state, now) && !store.busy(`partition/${partition}`);
+    // Another leader would begin a learner's transfer anew.
+    const isCopied = record.learners.some(({ node }) => nodes.live(node) !== null);
+    const isMovable = isSteady(state, now) && !isCopied && !store.busy(`partition/${partition}`);
     const candidates = isMovable ? record.voters.filter((voter) => canLead(context, state, voter)) : [];
     const load = nodes.loadOf(partition, record.leader.node);
     leaderships.push({ partition, leader, load, candidates: candidates.map(({ node }) => node) });

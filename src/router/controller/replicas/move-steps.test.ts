@@ -86,6 +86,39 @@ describe('a plan', () => {
   );
 });
 
+describe('transfers under way', () => {
+  /** Two transfers to n4 that do not end. */
+  function copying() {
+    const one = lab();
+    one.cluster.linked = (_from, to) => to !== 'n4';
+    one.cluster.join('n4');
+    const copied = () => one.cluster.store.records().filter(({ learners }) => learners.length > 0);
+    one.cluster.until('copies', () => copied().length === 2, LIMIT_MS);
+    return { ...one, copied };
+  }
+
+  it('keep their leaders, while others are handed over for balance', () => {
+    const { cluster, copied } = copying();
+    const before = copied().map(({ partition, epoch }) => [partition, epoch]);
+    const spared = THREE.find((id) => copied().every(({ leader }) => leader!.node !== id))!;
+    cluster.node(spared).up = false;
+    cluster.run(10_000);
+    cluster.node(spared).restart();
+    cluster.run(20_000);
+    expect(cluster.store.records().filter(({ leader }) => leader!.node === spared)).toHaveLength(4);
+    expect(copied().map(({ partition, epoch }) => [partition, epoch])).toEqual(before);
+  });
+
+  it('keep their places while their leaders hand over', () => {
+    const { cluster, copied } = copying();
+    const { partition, leader } = copied()[0]!;
+    cluster.node(leader!.node).draining = true;
+    cluster.run(5_000);
+    expect(cluster.store.records()[partition]!.leader!.node).not.toBe(leader!.node);
+    expect(cluster.named('learner_added')).toHaveLength(2);
+  });
+});
+
 describe('a node that is lost while it is moved to', () => {
   it('gets its share when it comes back, though nothing was left of the plan without it', () => {
     const one = lab();

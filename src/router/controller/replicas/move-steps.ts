@@ -15,6 +15,9 @@ import {
 } from '../state/index.ts';
 import { isMovePossible, lostVoter, unhealthyVoter } from './reconfiguration.ts';
 
+/** A partition that has had no leader for longer than this is not about to get one. */
+const PLACE_KEPT_MS = 2_000;
+
 /** Of a move that has been begun there is a learner, or a change of voters is on its way. */
 export function isUnderWay({ record, change, move }: PartitionState, { from, to }: VoterMove): boolean {
   if (change?.reason === 'move') return move?.from === from && move.to === to;
@@ -139,6 +142,18 @@ function nextMove(
   return null;
 }
 
+/** A move keeps its place while its partition changes leaders: it goes on in a moment, and would run beside whichever had taken that. */
+function interruptedMove(
+  state: PartitionState,
+  moves: readonly VoterMove[],
+  now: number,
+): VoterMove | undefined {
+  const { record, change, recordSince } = state;
+  const changesLeaders =
+    record?.established === false && now - recordSince < PLACE_KEPT_MS && change?.reason !== 'move';
+  return changesLeaders ? moves.find((move) => isUnderWay(state, move)) : undefined;
+}
+
 /** Begins and goes on with as many moves as the nodes may take part in; replicas of nodes that are away first. */
 export function stepMoves(context: Context, plan: MovePlan, now: number): void {
   const { perNode } = context.store.moveSettings();
@@ -154,9 +169,9 @@ export function stepMoves(context: Context, plan: MovePlan, now: number): void {
   for (const [partition, moves] of byPartition(openMoves(context, plan))) {
     const state = partitions.get(partition)!;
     const found = nextMove(context, state, moves, now);
-    if (found === null) continue;
-    if (found.begun) occupy(state, found.move);
-    else ready.push(found.move);
+    if (found?.begun === false) ready.push(found.move);
+    const begun = found?.begun ? found.move : interruptedMove(state, moves, now);
+    if (begun !== undefined) occupy(state, begun);
   }
   const isUrgent = ({ from }: VoterMove): number => (from !== null && nodes.live(from) === null ? 0 : 1);
   for (const move of ready.sort((a, b) => isUrgent(a) - isUrgent(b))) {
