@@ -28,6 +28,7 @@ import { fromFailure } from '../protocol/index.ts';
 import { formatAddress, parseAddress } from './address.ts';
 import type { Route } from './route.ts';
 import { handshakeFailure, secureOptions } from './tls.ts';
+import { UntilClosed } from './until-closed.ts';
 
 /** Name of the trailer that carries an encoded Failure. */
 export const FAILURE_TRAILER = 'ringkeep-failure-bin';
@@ -80,10 +81,7 @@ export function fromStatus(status: StatusObject): RingkeepError {
   return new RingkeepError(code, `${Status[status.code]}: ${status.details}`, 'unknown');
 }
 
-/**
- * What a channel does with its connections. TLS is made here as frames have it: grpc-js would tell of a failed handshake only in words.
- * INVARIANT: a closed channel dials no more. grpc-js would, once, after a refusal, and keep that connection for ever.
- */
+/** What a channel does with its connections. TLS is made here as frames have it: grpc-js would tell of a failed handshake only in words. */
 class Handshakes extends ChannelCredentials {
   /** What has ended the last handshake, unless that was the network. */
   failure: RingkeepError | null = null;
@@ -103,21 +101,11 @@ class Handshakes extends ChannelCredentials {
   }
 
   _createSecureConnector(): ReturnType<ChannelCredentials['_createSecureConnector']> {
-    let isClosed = false;
-    const checkOpen = async (): Promise<void> => {
-      if (isClosed) throw new Error('the channel is closed');
-    };
     return {
-      waitForReady: checkOpen,
-      connect: async (plain) => {
-        const socket = await this.#secure(plain);
-        await checkOpen();
-        return { socket, secure: this._isSecure() };
-      },
+      waitForReady: async () => {},
+      connect: async (plain) => ({ socket: await this.#secure(plain), secure: this._isSecure() }),
       getCallCredentials: () => CallCredentials.createEmpty(),
-      destroy: () => {
-        isClosed = true;
-      },
+      destroy: () => {},
     };
   }
 
@@ -143,7 +131,7 @@ export class Channel extends Client {
   /** @throws RingkeepError INVALID_ARGUMENT for a malformed address */
   constructor(route: Route) {
     const handshakes = new Handshakes(route);
-    super(`dns:${formatAddress(parseAddress(route.address))}`, handshakes, CHANNEL_OPTIONS);
+    super(`dns:${formatAddress(parseAddress(route.address))}`, new UntilClosed(handshakes), CHANNEL_OPTIONS);
     this.#handshakes = handshakes;
   }
 

@@ -14,3 +14,4 @@ export { FrameReader, frameOf, Liveness, PREFACE_BYTES, PREFACES, type StreamNam
 export { Outbox, type OutboxOptions } from './outbox.ts';
 export { type ConnectionSignals, type Reconnecting, reconnecting } from './reconnecting.ts';
 export { certificateTrouble, type Holder, holderOf, protocolOptions } from './tls.ts';
+export { UntilClosed } from './until-closed.ts';

@@ -10,7 +10,7 @@ import {
   type StatusObject,
 } from '@grpc/grpc-js';
 import { RingkeepError } from '../../common/errors.ts';
-import { parseAddress } from '../dial/index.ts';
+import { parseAddress, UntilClosed } from '../dial/index.ts';
 import { etcdMethod, type MethodName } from './methods.ts';
 
 /** PEM. Without `ca` the system's authorities count. */
@@ -70,7 +70,7 @@ function secureChannel(address: string, { ca, key, cert }: EtcdTls): Client {
   });
   // grpc-js would send a number as the server's name, which TLS forbids and Node complains of.
   const name = isIP(host) === 0 ? {} : { 'grpc.ssl_target_name_override': 'etcd.invalid' };
-  return new Client(`dns:${address}`, credentials, { ...CHANNEL_OPTIONS, ...name });
+  return new Client(`dns:${address}`, new UntilClosed(credentials), { ...CHANNEL_OPTIONS, ...name });
 }
 
 /** One channel. After a failure it is closed for a new one, which knows no back-off, no old address and no old certificate. */
@@ -85,7 +85,7 @@ export class Member {
     try {
       this.#channel = tls
         ? secureChannel(address, tls)
-        : new Client(`dns:${address}`, ChannelCredentials.createInsecure(), CHANNEL_OPTIONS);
+        : new Client(`dns:${address}`, new UntilClosed(ChannelCredentials.createInsecure()), CHANNEL_OPTIONS);
     } catch (cause) {
       const text = `the certificates for etcd cannot be used: ${(cause as Error).message}`;
       throw new RingkeepError('INVALID_ARGUMENT', text, 'not_applied', { cause });

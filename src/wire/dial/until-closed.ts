@@ -1,0 +1,40 @@
+/** Keeps a closed gRPC channel from dialing. grpc-js would, once, after a refusal, and keep that connection for ever. */
+import { ChannelCredentials } from '@grpc/grpc-js';
+
+type ConnectorOf = ChannelCredentials['_createSecureConnector'];
+
+/** The credentials of one channel, which make no connection after it is closed. */
+export class UntilClosed extends ChannelCredentials {
+  readonly #inner: ChannelCredentials;
+
+  constructor(inner: ChannelCredentials) {
+    super();
+    this.#inner = inner;
+  }
+
+  _isSecure(): boolean {
+    return this.#inner._isSecure();
+  }
+
+  _equals(other: ChannelCredentials): boolean {
+    return other === this;
+  }
+
+  _createSecureConnector(...given: Parameters<ConnectorOf>): ReturnType<ConnectorOf> {
+    const inner = this.#inner._createSecureConnector(...given);
+    let isClosed = false;
+    const ifOpen = <T>(result: T): T => {
+      if (isClosed) throw new Error('the channel is closed');
+      return result;
+    };
+    return {
+      waitForReady: () => inner.waitForReady().then(ifOpen),
+      connect: (plain) => inner.connect(plain).then(ifOpen),
+      getCallCredentials: () => inner.getCallCredentials(),
+      destroy: () => {
+        isClosed = true;
+        inner.destroy();
+      },
+    };
+  }
+}
