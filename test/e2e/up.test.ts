@@ -151,6 +151,16 @@ describe('ringkeep up refuses', () => {
     expect(status).toBe(1);
   }
 
+  it.each(['router', 'node'])('a %s that never says that it listens, after --start-timeout', async (kind) => {
+    const mute = join(root, `mute-${kind}.cjs`);
+    writeFileSync(mute, `if (process.argv[2] === '${kind}') process.stdout.write('a line without its end');`);
+    const args = ['up', '--ephemeral', '--port', '0', '--nodes', '1', '--start-timeout', '5000'];
+    const env = { ...process.env, NODE_OPTIONS: `--require ${JSON.stringify(mute)}` };
+    const { status, stderr } = await runCommand(args, { env });
+    expect(stderr).toContain(`no writes after 5000 ms: ${kind === 'node' ? 'n1' : kind} did not start`);
+    expect(status).toBe(1);
+  });
+
   it('a port that is taken', async () => {
     const server = createServer();
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));

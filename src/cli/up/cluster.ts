@@ -151,12 +151,28 @@ export class Cluster {
   async #startRouters(): Promise<void> {
     const keeper = this.#layout.routers.keeper();
     const first = this.#router('router' in keeper ? keeper.router : 'router');
-    await first.start();
+    await this.#startAll([first]);
     if ('url' in keeper && this.#layout.isBlank()) {
       this.waitsFor = keeper.url;
       await requireEmptyEtcd(this.#reach(first.address), keeper.url, () => this.#stopping !== null);
     }
-    await Promise.all(this.#routers.filter((router) => router !== first).map((router) => router.start()));
+    await this.#startAll(this.#routers.filter((router) => router !== first));
+  }
+
+  /** Rejects with the error that one of them ends with, or if one does not say in time that it listens. */
+  async #startAll(processes: readonly Supervised[]): Promise<void> {
+    const { startMs } = this.#flags;
+    const started = Promise.all(processes.map((process) => process.start()));
+    if (await Promise.race([started, delay(startMs, false, { ref: false })])) return;
+    const silent = processes.filter(({ running }) => running === null).map(({ spec }) => spec.name);
+    throw this.#tooLate(`${silent.join(', ')} did not start`);
+  }
+
+  #tooLate(why: string): RingkeepError {
+    const { directory, ephemeral } = this.#layout;
+    const logs = ephemeral ? '' : `; see \`${commandFor('logs', directory)}\``;
+    const text = `the cluster takes no writes after ${this.#flags.startMs} ms: ${why}`;
+    return new RingkeepError('NOT_READY', text + logs);
   }
 
   #router(name: string): Supervised {
@@ -175,7 +191,7 @@ export class Cluster {
     const refused = Promise.race(this.#nodes.map((node) => node.refused)).then((error) =>
       Promise.reject(error),
     );
-    await Promise.race([Promise.all(this.#nodes.map((node) => node.start())), refused]);
+    await Promise.race([this.#startAll(this.#nodes), refused]);
     return Promise.race([this.#whenWritable(), refused]);
   }
 
@@ -328,11 +344,7 @@ export class Cluster {
       if (this.#stopping !== null) throw new RingkeepError('SHUTTING_DOWN', 'stopped while starting');
       if (now > until) {
         const causes = away.map(({ spec, failure }) => failure?.message ?? `${spec.name} is not attached`);
-        const why = [missing, ...causes].join('; ');
-        const text = `the cluster takes no writes after ${this.#flags.startMs} ms: ${why}`;
-        const { directory, ephemeral } = this.#layout;
-        const logs = ephemeral ? '' : `; see \`${commandFor('logs', directory)}\``;
-        throw new RingkeepError('NOT_READY', text + logs);
+        throw this.#tooLate([missing, ...causes].join('; '));
       }
       await delay(startingAt === now ? STARTING_POLL_MS : STATUS_POLL_MS);
     }
