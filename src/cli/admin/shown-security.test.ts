@@ -3,7 +3,7 @@ import type { Security } from '../../wire/protocol/index.ts';
 import { securityLines, showSecurity, withExposedInRed } from './shown-security.ts';
 
 const DAY_MS = 24 * 3_600_000;
-const PLAIN: Security = { tls: 'off', exposed: false, expiresAt: 0, plainConnections: 0, accessRevision: 0 };
+const PLAIN: Security = { tls: 'off', exposed: false, expiresAt: 0, plainConnections: 0 };
 const shown = (id: string, said: Partial<Security>) => ({ id, ...showSecurity({ ...PLAIN, ...said }) });
 
 afterEach(() => void vi.unstubAllEnvs());

@@ -56,12 +56,21 @@ export function shown(row: Row): { readonly source: string; readonly isExact: bo
 }
 
 /** The head of the row before, with its checksum: most rows have the same, and its bytes take a tenth of a row's time to make. */
-let lastHead = { text: '', crc: 0 };
+let lastHead = { codec: -1, expiresAt: 0, keyBytes: 0, source: '', crc: 0 };
 
 /** `source`: V where it stands beside `bytes`, so that an edit of it is not passed over. */
 function crcOf({ key, value, codec, expiresAt }: Row, source: string): number {
-  const text = `${codec} ${expiresAt} ${key.length} ${source.trim()}`;
-  if (text !== lastHead.text) lastHead = { text, crc: crc32c(Buffer.from(text)) };
+  const last = lastHead;
+  const keyBytes = key.length;
+  if (
+    codec !== last.codec ||
+    expiresAt !== last.expiresAt ||
+    keyBytes !== last.keyBytes ||
+    source !== last.source
+  ) {
+    const crc = crc32c(Buffer.from(`${codec} ${expiresAt} ${keyBytes} ${source.trim()}`));
+    lastHead = { codec, expiresAt, keyBytes, source, crc };
+  }
   return crc32c(value, crc32c(key, lastHead.crc));
 }
 

@@ -15,18 +15,18 @@ import {
   type Reconnecting,
   reconnecting,
 } from '../../wire/dial/index.ts';
-import type {
-  AddressCheck,
-  Attachment,
-  Connector,
-  ControllerMessage,
-  Heartbeat,
-  Hello,
-  NodePart,
-  Opening,
-  Welcome,
+import {
+  type AddressCheck,
+  type Attachment,
+  type Connector,
+  type ControllerMessage,
+  type Heartbeat,
+  type Hello,
+  isRefusal,
+  type NodePart,
+  type Opening,
+  type Welcome,
 } from '../../wire/protocol/index.ts';
-import { isRefusal } from '../../wire/protocol/index.ts';
 import { FollowedStore, isSuperseded } from './followed-store.ts';
 import type { NodeOptions } from './options.ts';
 

@@ -8,15 +8,15 @@ import { RingkeepError } from '../../common/errors.ts';
 import type { Log } from '../../common/log.ts';
 import type { NodeRecord } from '../../common/topology.ts';
 import { type Reconnecting, reconnecting } from '../../wire/dial/index.ts';
-import type {
-  Connector,
-  Hello,
-  Peer,
-  PeerPush,
-  ReplicationHandler,
-  Subscription,
+import {
+  type Connector,
+  type Hello,
+  isRefusal,
+  type Peer,
+  type PeerPush,
+  type ReplicationHandler,
+  type Subscription,
 } from '../../wire/protocol/index.ts';
-import { isRefusal } from '../../wire/protocol/index.ts';
 import type { CoreRunner } from './core-runner.ts';
 
 interface Inbound {

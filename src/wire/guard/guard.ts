@@ -13,7 +13,7 @@ import { onPulse } from '../../common/pulse.ts';
 import type { StoredAccess } from '../../common/topology.ts';
 import { connectorWith, type Holder } from '../dial/index.ts';
 import { type Caller, type Connector, describe, type Security, type Services } from '../protocol/index.ts';
-import type { Arrival, Guard, Knock } from '../server/index.ts';
+import { type Arrival, type Guard, type Knock, memberKind } from '../server/index.ts';
 import { AUDIT_WINDOW_MS, Audit } from './audit.ts';
 import { OwnCertificate, type SecurityOptions } from './own-certificate.ts';
 import { isUser, nameOf, protectServices } from './protected-services.ts';
@@ -31,8 +31,7 @@ function denied(text: string): RingkeepError {
 
 /** Returns the node or router that a connection is of; null: it is a user's. @throws RingkeepError UNAUTHENTICATED */
 function memberOf({ certificate, trouble }: Arrival, { hello }: Knock, authorization: string): Caller | null {
-  const claimed = hello?.role === 'node' || hello?.role === 'router' ? hello.role : null;
-  const kind = certificate?.role === 'node' || certificate?.role === 'router' ? certificate.role : null;
+  const [claimed, kind] = [memberKind(hello?.role), memberKind(certificate?.role)];
   if (claimed === null)
     return kind === null || authorization !== '' ? null : { kind, name: certificate!.name };
   if (certificate === null)
@@ -88,7 +87,6 @@ export class ClusterGuard implements Guard, House {
       tls: this.#allowsPlain ? 'both' : 'on',
       expiresAt: this.#certificate.current.expiresAt,
       plainConnections: this.#plain,
-      accessRevision: this.#known?.revision ?? 0,
     };
   }
 
@@ -225,5 +223,5 @@ function ruleOf(call: string): Rule | undefined {
 /** Returns how a process is protected; undefined: it speaks plain text on loopback, of which nothing is told. */
 export function securityOf(guard: ClusterGuard | null, exposed: boolean): Security | undefined {
   if (guard !== null) return { ...guard.figures(), exposed };
-  return exposed ? { tls: 'off', exposed, expiresAt: 0, plainConnections: 0, accessRevision: 0 } : undefined;
+  return exposed ? { tls: 'off', exposed, expiresAt: 0, plainConnections: 0 } : undefined;
 }

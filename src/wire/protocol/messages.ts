@@ -315,7 +315,6 @@ export interface Security {
   exposed: boolean; // it takes plain text beyond loopback
   expiresAt: number; // of its certificate or that one's authority, ms since 1970; 0: it has none
   plainConnections: number; // with `both`: those that are open
-  accessRevision: number;
 }
 export interface ReplicaFigures {
   partition: number;

@@ -37,12 +37,17 @@ export interface Guard {
   protect(services: Services): Services;
 }
 
+/** Returns a role if it is that of a member of the cluster, else null. */
+export function memberKind(role: string | undefined): 'node' | 'router' | null {
+  return role === 'node' || role === 'router' ? role : null;
+}
+
 /** Whether a caller may be told the policy, and is believed about it. */
 export function isMember(caller: Caller | undefined): boolean {
-  return caller?.kind === 'node' || caller?.kind === 'router';
+  return memberKind(caller?.kind) !== null;
 }
 
 /** Whether a connection has shown the certificate of a node or a router. */
 export function isOfMember(arrival: Arrival | undefined): boolean {
-  return arrival?.certificate?.role === 'node' || arrival?.certificate?.role === 'router';
+  return memberKind(arrival?.certificate?.role) !== null;
 }
