@@ -9,7 +9,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { initAuthority, issue } from '../../src/cli/certs/index.ts';
 import { connect } from '../../src/client/index.ts';
 import { HANDSHAKES_MAX, HELLO_TIMEOUT_MS } from '../../src/common/limits.ts';
-import { frameOf, PREFACES, parseAddress } from '../../src/wire/dial/index.ts';
+import { frameOf, PREFACES, parseAddress, protocolOptions } from '../../src/wire/dial/index.ts';
 import { type Connector, type Hello, makeHello } from '../../src/wire/protocol/index.ts';
 import { CLIENT, Site, soon } from '../support/routers.ts';
 import { httpGet, LOOPBACK, outcomeOf, pemsOf, SecureSite } from '../support/secure.ts';
@@ -75,6 +75,19 @@ describe('plain text and TLS', () => {
       'r1',
       ({ call, reason }) => call === 'handshake' && /UNSUPPORTED_PROTOCOL/.test(String(reason)),
     );
+  });
+
+  it('agrees on no slow exchange of keys', async () => {
+    const site = await SecureSite.start();
+    const socket = connectSecurely({
+      ...parseAddress(site.address('r1')),
+      ca: site.ca,
+      ...protocolOptions(),
+    });
+    onTestFinished(() => void socket.destroy());
+    await once(socket, 'secureConnect');
+    // A hybrid exchange has no name here.
+    expect((socket.getEphemeralKeyInfo() as { name?: string }).name ?? 'X25519').toMatch(/X25519/);
   });
 });
 

@@ -32,9 +32,15 @@ export interface Expected {
 const CIPHERS =
   'TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256:ECDHE+AESGCM:ECDHE+CHACHA20';
 
-/** Returns the versions and ciphers that both ends allow. */
+/**
+ * Left to itself, OpenSSL 3.0 may agree on P-384, which makes a handshake take three times as long. From 3.5 on its own choice is better than
+ * a list: it begins with a post-quantum exchange.
+ */
+const KEY_EXCHANGES = /^3\.[0-4]\./.test(process.versions.openssl) ? 'X25519:P-256:P-384:P-521' : 'auto';
+
+/** Returns the versions, ciphers and key exchanges that both ends allow. */
 export function protocolOptions(minVersion: SecureVersion = 'TLSv1.3'): SecureContextOptions {
-  return { minVersion, ciphers: CIPHERS };
+  return { minVersion, ciphers: CIPHERS, ecdhCurve: KEY_EXCHANGES };
 }
 
 /** Returns who a subject names; null: nobody of Ringkeep's, or more than one. */
