@@ -5,6 +5,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { underLoad } from '../support/faults.ts';
 import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
 import { type ClusterProcess, prepareCluster } from '../support/processes.ts';
+import { cleanUpAfterEach, startUp, type UpCluster } from '../support/up-cluster.ts';
 import { INSTALL_MS, makeProject, ROOT, runIn } from '../support/user-project.ts';
 
 const PARTITIONS = 6;
@@ -49,6 +50,7 @@ beforeAll(async () => {
   released = join(project, 'node_modules/ringkeep');
 }, INSTALL_MS);
 afterAll(() => rmSync(project, { recursive: true, force: true }));
+cleanUpAfterEach();
 
 /** Runs Node in the released package, then in the present one; resolves with what each has printed. */
 async function inBoth(...args: string[]): Promise<[string, string]> {
@@ -127,4 +129,40 @@ it('goes back to the released build with runs in the log', { timeout: 300_000 },
   for (const build of [released, ROOT]) await burst(build, cluster.url, 'direct', 'runs', 'read');
   expect(await burst(ROOT, cluster.url, 'routed', 'runs', 'write')).toBe('false\n');
   await expectEqualReplicas(cluster, PARTITIONS);
+});
+
+it('switches a cluster of the released build to secure, and serves its clients until the last step', {
+  timeout: 300_000,
+}, async () => {
+  const where = ['--data', join(project, 'switched')];
+  const old = await startUp([...where, '--partitions', `${PARTITIONS}`], join(released, 'bin/ringkeep.js'));
+  await burst(released, old.ready.url, 'routed', 'kept', 'write');
+  expect(await old.end('SIGTERM')).toBe(0);
+
+  const plainUrl = ({ ready }: UpCluster) => ready.url.replace('ringkeeps:', 'ringkeep:');
+  const both = await startUp([...where, '--secure', '--allow-plain']);
+  for (const mode of ['routed', 'direct']) {
+    await burst(released, plainUrl(both), mode, 'kept', 'read');
+    await burst(released, plainUrl(both), mode, mode, 'write');
+  }
+  expect(await both.end('SIGTERM')).toBe(0);
+
+  const secure = await startUp([...where, '--secure']);
+  const refused = runIn(released, process.execPath, [
+    'bin/ringkeep.js',
+    'get',
+    'k1',
+    '--url',
+    plainUrl(secure),
+  ]);
+  await expect(refused).rejects.toThrow(/speaks TLS/);
+  const signedIn = [
+    '--env-file',
+    join(secure.ready.data, 'ringkeep.env'),
+    '--input-type=module',
+    '-e',
+    BURST,
+  ];
+  for (const keyspace of ['kept', 'routed', 'direct'])
+    await runIn(ROOT, process.execPath, [...signedIn, secure.ready.url, 'direct', keyspace, 'read']);
 });

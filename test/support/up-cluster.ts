@@ -78,8 +78,8 @@ export class UpCluster {
   readonly #pids = new Set<number>();
   stderr = '';
 
-  constructor(args: readonly string[]) {
-    this.#child = spawn(process.execPath, [PROGRAM, 'up', '--json', ...args], {
+  constructor(args: readonly string[], program: string) {
+    this.#child = spawn(process.execPath, [program, 'up', '--json', ...args], {
       stdio: ['ignore', 'pipe', 'pipe'],
     });
     let text = '';
@@ -205,15 +205,15 @@ export function cleanUpAfterEach(): void {
 }
 
 /** Starts `ringkeep up --json ARGS` without waiting for it. */
-export function launchUp(args: readonly string[]): UpCluster {
-  const cluster = new UpCluster(args);
+export function launchUp(args: readonly string[], program = PROGRAM): UpCluster {
+  const cluster = new UpCluster(args, program);
   open.add(cluster);
   return cluster;
 }
 
 /** Starts `ringkeep up --json --port 0 ARGS` and waits until it is ready. */
-export async function startUp(args: readonly string[]): Promise<UpCluster> {
-  const cluster = launchUp(['--port', '0', ...args]);
+export async function startUp(args: readonly string[], program = PROGRAM): Promise<UpCluster> {
+  const cluster = launchUp(['--port', '0', ...args], program);
   await cluster.whenReady();
   return cluster;
 }
