@@ -81,8 +81,8 @@ async function measurePairs(testbeds: Testbeds, rounds: number, { say }: Host): 
 
 const command = new Command()
   .description('measure what TLS, a token and rights cost, in paired runs')
-  .option('--rounds <n>', 'pairs of each load', count(1, 100), 5)
-  .option('--seconds <n>', 'of each run', decimal(600), 2)
+  .option('--rounds <n>', 'pairs of each load', count(1, 100), 15)
+  .option('--seconds <n>', 'of each run', decimal(600), 1)
   .option('--quick', 'a try: one short round', false);
 
 await runStudy<Flags, SecureDocument>({

@@ -10,7 +10,6 @@ import { makeHello } from '#src/wire/protocol/index.ts';
 import { KEY_PREFIX } from '../workload/records.ts';
 import type { Workload } from '../workload/workload.ts';
 
-const NAME = 'bench';
 const ORDER_MS = 15_000;
 
 /** Returns how the first administrator gets into the cluster in a directory. */
@@ -25,16 +24,18 @@ function grantsOf({ table, proportions }: Workload): Grant[] {
   return proportions.SCAN > 0 ? [records, { rights: ['read'], keyspace: table, prefix: '' }] : [records];
 }
 
-/** Makes the user, once for a cluster; resolves with what its clients connect with. Rejects with RingkeepError. */
-export async function enrol({ url, access, connector }: Reach, workload: Workload): Promise<AccessOptions> {
+/** Gives an order about users and rights. Rejects with RingkeepError. */
+export async function giveOrder({ url, connector }: Reach, order: Order): Promise<Changed> {
   const address = formatAddress(parseClusterUrl(url)[0]!);
-  const give = async (order: Order): Promise<Changed> => {
-    const hello = makeHello({ role: 'client' });
-    return JSON.parse((await connector.access(address, hello, JSON.stringify(order), ORDER_MS)).answer);
-  };
-  await give({ order: 'addRole', name: NAME });
-  for (const grant of grantsOf(workload)) await give({ order: 'allow', role: NAME, ...grant });
-  await give({ order: 'addUser', name: NAME, password: null, roles: [NAME] });
-  const { token } = await give({ order: 'createToken', user: NAME, ttlMs: null, note: '' });
-  return { tls: { ca: (access.tls as TlsOptions).ca! }, token: token!.secret };
+  const hello = makeHello({ role: 'client' });
+  return JSON.parse((await connector.access(address, hello, JSON.stringify(order), ORDER_MS)).answer);
+}
+
+/** Makes a user, once for a cluster; resolves with what its clients connect with. Rejects with RingkeepError. */
+export async function enrol(reach: Reach, workload: Workload, name = 'bench'): Promise<AccessOptions> {
+  await giveOrder(reach, { order: 'addRole', name });
+  for (const grant of grantsOf(workload)) await giveOrder(reach, { order: 'allow', role: name, ...grant });
+  await giveOrder(reach, { order: 'addUser', name, password: null, roles: [name] });
+  const { token } = await giveOrder(reach, { order: 'createToken', user: name, ttlMs: null, note: '' });
+  return { tls: { ca: (reach.access.tls as TlsOptions).ca! }, token: token!.secret };
 }

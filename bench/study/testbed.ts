@@ -16,6 +16,7 @@ import { measureIdle } from '../servers/idle.ts';
 import type { Settings } from '../settings.ts';
 import type { Distribution } from '../workload/choosers.ts';
 import { readParameters } from '../workload/parameters.ts';
+import type { Workload } from '../workload/workload.ts';
 import type { Context } from './runner.ts';
 
 /** How everything is measured. */
@@ -141,16 +142,22 @@ export class Testbed {
     return { records, seconds: (monotonicMs() - startedAt) / 1_000 };
   }
 
-  /** Runs a load at a size; `putShare` of the operations are puts. `during` goes on beside it. */
+  /** Runs a load at a size; `putShare` of the operations are puts. `during` goes on beside it. Other `clients` may run beside its own. */
   async run(
     size: Size,
     putShare: number,
     changes: Partial<Settings> = {},
     during: During | null = null,
+    clients = this.#clients,
   ): Promise<RunResult> {
     const settings = { ...(await this.#settings(size, putShare)), ...changes };
-    const { steps } = await runExperiment(settings, SILENT, this.#host.stopped, this.#clients, during);
+    const { steps } = await runExperiment(settings, SILENT, this.#host.stopped, clients, during);
     return steps[0]!.runs[0]!;
+  }
+
+  /** Returns what its runs at a size read and write. */
+  workloadOf(size: Size): Workload {
+    return settingsOf(size, this.#host.pace, 1, this.cluster.url).workload;
   }
 
   /** Ends its clients for good, and resolves with the CPU of the servers once they have settled, as `measureIdle` does. */

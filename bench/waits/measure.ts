@@ -105,6 +105,8 @@ async function steps(operator: Operator, { directory, file, records }: Round, ti
   await timed('import', () => operator.run('import', file, '--key', 'id', '--no-resume'));
   await operator.killAll();
   await timed('upAfterBusyKill', () => start(operator));
+  await timed('countAfterBusyKill', count);
+  await operator.rest();
   await timed('count', count);
   await timed('export', () => operator.run('export', output));
   requireSame('bytes of the export', statSync(output).size, statSync(file).size);
@@ -113,10 +115,13 @@ async function steps(operator: Operator, { directory, file, records }: Round, ti
   rmSync(output);
   await operator.killAll();
   await timed('upAfterKill', () => start(operator));
+  await operator.rest();
   await rejoin(operator, timed);
   await operator.down();
   await timed('upAfterStop', () => start(operator));
+  await operator.rest();
   await timed('grow', () => scale(4));
+  await operator.rest();
   await timed('shrink', () => scale(3));
   await count();
 }

@@ -4,11 +4,11 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
+import { setTimeout as delay } from 'node:timers/promises';
 import type { ReadyCluster } from '#src/cli/up/cluster.ts';
-import { readProc } from '../servers/sample.ts';
+import { figuresOf } from '../servers/sampler.ts';
 
 /** What `up --json` prints of its processes. */
 interface ProcessLine {
@@ -17,14 +17,8 @@ interface ProcessLine {
   readonly pid: number;
 }
 
-function memoryOf(pid: number): number | null {
-  try {
-    const read = (name: string) => readFileSync(`/proc/${pid}/${name}`, 'utf8');
-    return readProc(read('stat'), read('status'))?.rssAnonBytes ?? null;
-  } catch {
-    return null;
-  }
-}
+/** A cluster is at rest when it takes less than that part of a core for so long, ms. */
+const REST = { share: 0.25, ms: 1_000 };
 
 /** See the head of this file. Everything rejects with what the command wrote to stderr. */
 export class Operator {
@@ -104,8 +98,17 @@ export class Operator {
   /** The most anonymous memory that one of its processes has now; null where that is not told. */
   memoryBytes(): number | null {
     const pids = [...this.#pids.values(), ...[...this.#children].flatMap(({ pid }) => pid ?? [])];
-    const known = pids.flatMap((pid) => memoryOf(pid) ?? []);
+    const known = pids.flatMap((pid) => figuresOf(pid)?.rssAnonBytes ?? []);
     return known.length === 0 ? null : Math.max(...known);
+  }
+
+  /** Resolves when what earlier steps have left to do is done: compactions, checks, removals. */
+  async rest(): Promise<void> {
+    const cpuMs = () => [...this.#pids.values()].reduce((sum, pid) => sum + (figuresOf(pid)?.cpuMs ?? 0), 0);
+    for (let before = Number.NEGATIVE_INFINITY; cpuMs() - before > REST.share * REST.ms; ) {
+      before = cpuMs();
+      await delay(REST.ms, undefined, { signal: this.#stopped });
+    }
   }
 
   async close(): Promise<void> {

@@ -37,6 +37,12 @@ export const WAITS = {
   export: { title: 'export', unit: 'records/s', required: 150_000, goal: 300_000 },
   backup: { title: 'export --with-keys', unit: 'records/s', required: 150_000, goal: 300_000 },
   count: { title: 'scan --count', unit: 'records/s', required: 400_000, goal: 700_000 },
+  countAfterBusyKill: {
+    title: 'the same while the cluster recovers from that kill',
+    unit: 'records/s',
+    required: 400_000,
+    goal: 700_000,
+  },
   grow: { title: 'scale from 3 nodes to 4', unit: 's', required: 15, goal: 5, grows: true },
   shrink: { title: 'scale from 4 nodes to 3', unit: 's', required: 15, goal: 5, grows: true },
   rejoin: { title: 'a killed node is whole again', unit: 's', required: 2, goal: 1, grows: true },

@@ -1,8 +1,12 @@
 /** `ringkeep bench` on secure clusters: that its load is let in, and that no credentials get into what it writes. */
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import type { BenchmarkDocument } from '../../bench/report/document.ts';
 import { prepareProcesses } from '../../lab/chaos/cluster/index.ts';
-import { runCommand } from '../support/command.ts';
+import { runCommand, runProgram } from '../support/command.ts';
+import { ROOT } from '../support/user-project.ts';
 
 const TIMEOUT_MS = 90_000;
 const SHORT = ['--recordcount', '300', '--warmup', '0', '--operationcount', '300', '--value-size', '100'];
@@ -42,3 +46,27 @@ it('measures a running one as a user who is no administrator', { timeout: TIMEOU
   const { steps } = await bench(['--url', cluster.url, ...metrics], { RINGKEEP_CA, RINGKEEP_TOKEN: token });
   expect(steps[0]!.runs[0]!.servers.map(({ server }) => server)).toContain('far');
 });
+
+it.each([
+  ['secure', /p50 of one put at a time, routed +\d/],
+  ['neighbours', /wrong passwords a second +\d+ +\d/],
+])(
+  'bench:%s measures to its last row, and leaves nothing behind',
+  { timeout: 200_000 },
+  async (study, row) => {
+    const folder = mkdtempSync(join(tmpdir(), 'ringkeep-test-'));
+    onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+    const args = [
+      join(ROOT, `dist/bench/${study}/main.js`),
+      '--quick',
+      '--data',
+      folder,
+      '--output',
+      join(folder, 'result.json'),
+    ];
+    const { status, stdout, stderr } = await runProgram(process.execPath, args, { timeoutMs: 190_000 });
+    expect(status, stderr).toBe(0);
+    expect(stdout).toMatch(row);
+    expect(readdirSync(folder)).toEqual(['result.json']);
+  },
+);
