@@ -25,6 +25,7 @@ export function balanceLeaders(context: Context, now: number): void {
   const counts = new Map(nodes.leadable().map((node) => [node, 0]));
   if (counts.size < 2) return;
   const leaderships: LoadedLeadership[] = [];
+  const copied = new Set<number>();
   let youngest = 0;
   for (const state of context.partitions.values()) {
     const { record, partition } = state;
@@ -34,9 +35,8 @@ export function balanceLeaders(context: Context, now: number): void {
     const leader = heading?.node ?? record.leader.node;
     if (counts.has(leader)) counts.set(leader, counts.get(leader)! + 1);
     youngest = Math.max(youngest, state.recordSince);
-    // Another leader would begin a learner's transfer anew.
-    const isCopied = record.learners.some(({ node }) => nodes.live(node) !== null);
-    const isMovable = isSteady(state, now) && !isCopied && !store.busy(`partition/${partition}`);
+    if (record.learners.some(({ node }) => nodes.live(node) !== null)) copied.add(partition);
+    const isMovable = isSteady(state, now) && !store.busy(`partition/${partition}`);
     const candidates = isMovable ? record.voters.filter((voter) => canLead(context, state, voter)) : [];
     const load = nodes.loadOf(partition, record.leader.node);
     leaderships.push({ partition, leader, load, candidates: candidates.map(({ node }) => node) });
@@ -46,13 +46,15 @@ export function balanceLeaders(context: Context, now: number): void {
   const [homeward] = inside.size === 0 ? [] : gatherLeaders(inside, leaderships);
   if (homeward !== undefined) return handOver(context, homeward, now);
   const groups = [inside, outside].filter(({ size }) => size > 1);
-  const [byCount] = groups.flatMap((group) => balanceByCount(group, leaderships));
+  // Another leader would begin a learner's transfer anew, which balance is not worth.
+  const balanced = leaderships.map((one) => (copied.has(one.partition) ? { ...one, candidates: [] } : one));
+  const [byCount] = groups.flatMap((group) => balanceByCount(group, balanced));
   if (byCount !== undefined) return handOver(context, byCount, now);
   // What leaders take is known some time after they have begun: a hand-over is judged before the next one.
   if (now - youngest < options.loadSteadyMs || now - context.loadLookedAt < LOOK_MS) return;
   if (countChanges(context, () => true) > 0) return;
   context.loadLookedAt = now;
-  const reliefs = groups.map((group) => balanceByLoad(group, leaderships, options.loadLeast));
+  const reliefs = groups.map((group) => balanceByLoad(group, balanced, options.loadLeast));
   for (const handover of reliefs.find(({ length }) => length > 0) ?? []) handOver(context, handover, now);
 }
 

@@ -1,6 +1,12 @@
 /** The zone that leaders are preferred in, with scripted nodes on virtual time. */
 import { describe, expect, it } from 'vitest';
-import { configure, type Lab, lab, PARTITIONS } from '../../../../test/support/fixtures/moves-lab.ts';
+import {
+  configure,
+  type Lab,
+  LIMIT_MS,
+  lab,
+  PARTITIONS,
+} from '../../../../test/support/fixtures/moves-lab.ts';
 import { CONTROLLER_DEFAULTS } from '../state/index.ts';
 
 const SIX = ['a1', 'a2', 'b1', 'b2', 'c1', 'c2'];
@@ -41,6 +47,18 @@ describe('a leader zone', () => {
     configure(one, { leaderZone: '' });
     rest(one);
     expect(['a', 'b', 'c'].map((zone) => ledIn(one, zone))).toEqual([4, 4, 4]);
+  });
+
+  it('gets those too whose transfers do not end', () => {
+    const one = zoned(['a1', 'b1', 'c1']);
+    one.cluster.linked = (_from, to) => to !== 'c2';
+    one.cluster.join('c2');
+    one.cluster.until('transfers', () => one.cluster.named('learner_added').length === 2, LIMIT_MS);
+    const { leader } = one.cluster.store.records().find(({ learners }) => learners.length > 0)!;
+    const zone = leader!.node === 'a1' ? 'b' : 'a';
+    configure(one, { leaderZone: zone });
+    one.cluster.run(8_000);
+    expect(ledIn(one, zone)).toBe(PARTITIONS);
   });
 
   it('has them balanced among its nodes, by number and by load, and gives none away for that', () => {
