@@ -87,10 +87,12 @@ describe('on a slow cluster', () => {
 describe('scale', () => {
   cleanUpAfterEach();
 
-  it('forgets a node that an interrupted one has ended and not forgotten', async () => {
+  it('names a node that an interrupted one has drained, and forgets one that it has ended', async () => {
     const up = await startUp(['--ephemeral', '--port', '0', '--nodes', '2', '--replication-factor', '1']);
     const nodes = async () => (JSON.parse((await up.run(['status', '--json'])).stdout) as ShownStatus).nodes;
     expect(await up.run(['drain', 'n2'])).toMatchObject({ status: 0 });
+    const { stderr } = await up.run(['scale', '--nodes', '2', '--data', up.ready.data]);
+    expect(stderr).toContain('n2 is drained, and gets no replicas before `ringkeep drain n2 --undo`');
     wantNodes(up.ready.data, 1);
     await eventually('n2 has ended', async (missing) => !(await nodes())[1]!.alive || missing('it runs'));
     await eventually('up has noted it', (missing) => readRunning(up.ready.data).nodes === 1 || missing('no'));

@@ -75,6 +75,11 @@ const ROUTER_GRACE_MS = 300;
 const NODES_STOP_MS = 4_000;
 const ROUTER_STOP_MS = 2_000;
 
+/** Settles as `work` does, or resolves with null when that has taken `ms`. */
+function within<T>(ms: number, work: Promise<T>): Promise<T | null> {
+  return Promise.race([work, delay(Math.max(0, ms), null, { ref: false })]);
+}
+
 /** Asks processes to stop, kills those that are late, and resolves when all are gone. */
 async function stopAll(processes: readonly Supervised[], graceMs: number, killMs: number): Promise<void> {
   for (const process of processes) process.stop(graceMs);
@@ -95,6 +100,8 @@ export class Cluster {
   #stopping: Promise<void> | null = null;
   #scaling: NodeJS.Timeout | undefined;
   #started = false;
+  /** When the cluster must take writes. */
+  #until = 0;
   /** What the start waits for, for people. */
   waitsFor = 'the router';
 
@@ -107,6 +114,7 @@ export class Cluster {
 
   /** Starts everything; resolves when the cluster takes writes. Rejects with what prevents it; then call `stop`. */
   async start(): Promise<ReadyCluster> {
+    this.#until = performance.now() + this.#flags.startMs;
     if (this.#layout.secure) await this.#provideCertificates();
     await this.#startRouters();
     if (this.#stopping !== null) throw new RingkeepError('SHUTTING_DOWN', 'stopped while starting');
@@ -161,9 +169,8 @@ export class Cluster {
 
   /** Rejects with the error that one of them ends with, or if one does not say in time that it listens. */
   async #startAll(processes: readonly Supervised[]): Promise<void> {
-    const { startMs } = this.#flags;
     const started = Promise.all(processes.map((process) => process.start()));
-    if (await Promise.race([started, delay(startMs, false, { ref: false })])) return;
+    if ((await within(this.#until - performance.now(), started)) !== null) return;
     const silent = processes.filter(({ running }) => running === null).map(({ spec }) => spec.name);
     throw this.#tooLate(`${silent.join(', ')} did not start`);
   }
@@ -227,7 +234,10 @@ export class Cluster {
     for (const { spec } of fewer) this.#reporter.left(spec.name);
     const add = async (node: Supervised): Promise<void> => {
       try {
-        this.#reporter.joined(node.spec.name, await node.start());
+        const { startMs } = this.#flags;
+        const ready = await within(startMs, node.start());
+        if (ready === null) throw new RingkeepError('NOT_READY', `it did not start within ${startMs} ms`);
+        this.#reporter.joined(node.spec.name, ready);
       } catch (error) {
         this.#reporter.failed(node.spec.name, asError(error).message);
       }
@@ -325,7 +335,7 @@ export class Cluster {
 
   /** Resolves once the cluster takes writes, and no node is worth waiting for any more. */
   async #whenWritable(): Promise<Look> {
-    const until = performance.now() + this.#flags.startMs;
+    const until = this.#until;
     let unledAt = performance.now();
     let startingAt = unledAt;
     for (;;) {

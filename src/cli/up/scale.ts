@@ -19,6 +19,7 @@ import {
   openReach,
   plural,
   printResult,
+  type Reach,
   withJson,
 } from '../shared/index.ts';
 import { isInUse, NODES_MAX, nodeNames, readRunning, wantNodes } from './layout.ts';
@@ -36,7 +37,7 @@ interface ScaleFlags {
 }
 
 /** The cluster of a running `up`. */
-type Target = ClusterOptions & { readonly directory: string };
+type Target = ClusterOptions & { readonly directory: string; readonly reach: Reach };
 
 /** Asks `up` for so many nodes, and waits until exactly these run. */
 async function runNodes(options: Target, nodes: number): Promise<void> {
@@ -112,14 +113,26 @@ async function shrink(options: Target, before: number, nodes: number): Promise<S
   return plans.find(({ plan }) => plan !== '') ?? plans[0]!;
 }
 
+/** A `scale` to fewer nodes that was interrupted leaves such nodes, and so does `drain`: which it was, only a person knows. */
+async function noteDrained(options: Target): Promise<void> {
+  for (const { id, alive, membership } of (await clusterStatus(options)).topology?.nodes ?? [])
+    if (alive && membership === 'NODE_LEAVING')
+      note(`${id} is drained, and gets no replicas before \`ringkeep drain ${id} --undo\``);
+}
+
+function targetOf(directory: string): Target {
+  const { url } = readRunning(directory);
+  const reach = parseUrlAccess(url).isSecure ? ownReach(directory, url) : openReach(url);
+  return { url, reach, timeout: REQUEST_MS, json: false, directory };
+}
+
 /**
  * Makes the `up` that runs in a directory run so many nodes, and resolves when every replica is where it belongs, with the plan that has
  * brought it there. Rejects with RingkeepError NOT_READY when something cannot be, or somebody aborts it, INVALID_ARGUMENT.
  */
 export async function scaleTo(directory: string, nodes: number): Promise<ShownMoves> {
-  const { nodes: before, url } = readRunning(directory);
-  const reach = parseUrlAccess(url).isSecure ? ownReach(directory, url) : openReach(url);
-  const options = { url, reach, timeout: REQUEST_MS, json: false, directory };
+  const { nodes: before } = readRunning(directory);
+  const options = targetOf(directory);
   if (nodes === before) return forgetEnded(options, nodes).then(() => settled(options));
   return (nodes > before ? grow : shrink)(options, before, nodes);
 }
@@ -143,6 +156,7 @@ export function addScaleCommand(program: Command): void {
       const { nodes: before } = readRunning(directory);
       if (!flags.json && nodes !== before) note(`${before} nodes to ${nodes}`);
       const shown = await scaleTo(directory, nodes);
+      if (!flags.json) await noteDrained(targetOf(directory));
       const text = `${plural(nodes, 'node runs', 'nodes run')}, and every replica is where it belongs.`;
       await printResult(flags, { nodes, moves: shown }, text);
     });
