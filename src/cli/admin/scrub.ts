@@ -26,6 +26,7 @@ import {
   clusterStatus,
   count,
   EXIT,
+  leftText,
   plural,
   printResult,
   REACH_MS,
@@ -210,17 +211,19 @@ function call(
   return resolveCluster(options).connector.scrub(address, makeHello({ role: 'client' }), order, timeoutMs);
 }
 
-function progressText({ counts, bytes, bad, repaired, partitions }: ShownScrubs): string {
+function progressText({ counts, bytes, bad, repaired, partitions }: ShownScrubs, seconds: number): string {
   const ended = partitions.length - counts.running;
   const found = bad > 0 ? `, ${bad} bad replicas, ${repaired} replaced` : '';
-  return `${ended} of ${partitions.length} partitions, ${formatBytes(bytes)}${found}`;
+  const pace = `${formatBytes(Math.round(bytes / seconds))}/s${leftText((seconds * counts.running) / ended)}`;
+  return `${ended} of ${partitions.length} partitions, ${formatBytes(bytes)}${found}, ${pace}`;
 }
 
 async function runScrub(flags: ScrubFlags): Promise<ShownScrubs> {
-  const until = performance.now() + (flags.timeout ?? Number.POSITIVE_INFINITY);
+  const began = performance.now();
+  const until = began + (flags.timeout ?? Number.POSITIVE_INFINITY);
   const progress = new ScrubProgress({ ...flags, timeout: REACH_MS });
   await progress.begin(flags.partition);
-  const hide = showLine(() => progressText(showScrubs(progress.scrubs)));
+  const hide = showLine(() => progressText(showScrubs(progress.scrubs), (performance.now() - began) / 1_000));
   try {
     let heardAt = performance.now();
     const isOpen = (scrub: PartitionScrub) => !isOver(scrub, flags.waitRepaired);

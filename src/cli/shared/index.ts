@@ -23,6 +23,6 @@ export {
   table,
   write,
 } from './output.ts';
-export { barText, showProgress, showsProgress } from './progress.ts';
+export { barText, leftText, showProgress, showsProgress } from './progress.ts';
 export * from './reach.ts';
 export { asError, helpWith, invalid, plural, shellWord, shownText, timeText } from './wording.ts';

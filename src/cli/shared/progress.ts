@@ -22,6 +22,11 @@ function timeText(seconds: number): string {
   return seconds < 6_000 ? `${Math.round(seconds / 60)} min` : `${(seconds / 3_600).toFixed(1)} h`;
 }
 
+/** Returns the end of a line for so many seconds that are left; nothing where they are not known. */
+export function leftText(seconds: number): string {
+  return seconds > 0 && Number.isFinite(seconds) ? `, ${timeText(seconds)} left` : '';
+}
+
 /** Returns a bar with its percentage; a `part` above 1 counts as the whole. */
 export function barText(part: number): string {
   const shown = Math.min(1, part);
@@ -37,7 +42,7 @@ export function progressText(now: Progress, seconds: number, first: Progress): s
   if (total === null || total === 0) return bytes === undefined ? tail : `${formatBytes(bytes)}, ${tail}`;
   const done = bytes ?? count;
   const left = (seconds * (total - done)) / (done - (first.bytes ?? first.count));
-  return `${barText(done / total)}  ${tail}${left > 0 && Number.isFinite(left) ? `, ${timeText(left)} left` : ''}`;
+  return `${barText(done / total)}  ${tail}${leftText(left)}`;
 }
 
 /** Redraws the progress line from `progress` until the returned function is called. */
