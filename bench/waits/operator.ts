@@ -8,6 +8,7 @@ import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { ReadyCluster } from '#src/cli/up/cluster.ts';
+import { WAL_DEFAULTS } from '#src/node/wal/index.ts';
 import { figuresOf } from '../servers/sampler.ts';
 
 /** What `up --json` prints of its processes. */
@@ -18,7 +19,7 @@ interface ProcessLine {
 }
 
 /** A cluster is at rest when it takes less than that part of a core for so long, ms. */
-const REST = { share: 0.25, ms: 1_000 };
+const REST = { share: 0.25, ms: 1_000, msMax: 900_000 };
 
 /** See the head of this file. Everything rejects with what the command wrote to stderr. */
 export class Operator {
@@ -105,7 +106,11 @@ export class Operator {
   /** Resolves when what earlier steps have left to do is done: compactions, checks, removals. */
   async rest(): Promise<void> {
     const cpuMs = () => [...this.#pids.values()].reduce((sum, pid) => sum + (figuresOf(pid)?.cpuMs ?? 0), 0);
-    for (let before = Number.NEGATIVE_INFINITY; cpuMs() - before > REST.share * REST.ms; ) {
+    const until = performance.now() + REST.msMax;
+    // So long after its start a node begins to check its log.
+    await delay(WAL_DEFAULTS.startMs, undefined, { signal: this.#stopped });
+    for (let before = Number.NEGATIVE_INFINITY; Math.abs(cpuMs() - before) > REST.share * REST.ms; ) {
+      if (performance.now() > until) throw new Error(`the cluster is still busy after ${REST.msMax} ms`);
       before = cpuMs();
       await delay(REST.ms, undefined, { signal: this.#stopped });
     }

@@ -38,7 +38,7 @@ export const WAITS = {
   backup: { title: 'export --with-keys', unit: 'records/s', required: 150_000, goal: 300_000 },
   count: { title: 'scan --count', unit: 'records/s', required: 400_000, goal: 700_000 },
   countAfterBusyKill: {
-    title: 'the same while the cluster recovers from that kill',
+    title: 'the same right after a kill in the import',
     unit: 'records/s',
     required: 400_000,
     goal: 700_000,
