@@ -91,6 +91,24 @@ describe('openLayout', () => {
     expect(await look({ nodes: 3 }, ({ shape }) => shape.nodes)).toBe(3);
   });
 
+  it('remembers a new cluster as secure at once, and an open one only when it has run securely', async () => {
+    const isSecure = () => look({}, ({ secure }) => secure);
+    await form({});
+    await form({ secure: true });
+    expect(await isSecure()).toBe(false);
+    await look({ secure: true }, (layout) => {
+      expect(layout).toMatchObject({ secure: true, isSwitching: true });
+      layout.isSwitching = false;
+      layout.save(layout.addresses, true);
+    });
+    await form({});
+    expect(await isSecure()).toBe(true);
+
+    directory = join(root, 'new');
+    await form({ secure: true });
+    expect(await isSecure()).toBe(true);
+  });
+
   it('refuses a directory that somebody else fills, and leaves no trace in it', async () => {
     mkdirSync(directory);
     writeFileSync(join(directory, 'letter.txt'), 'dear');

@@ -1,0 +1,25 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { initAuthority, issue, listCertificates } from '../certs/index.ts';
+import { certsIn, provideCertificates } from './secure.ts';
+
+const DAY_MS = 24 * 3_600_000;
+
+it('renews the certificates of processes and of the first user, and lets those of other users run out', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'ringkeep-test-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const certs = certsIn(directory);
+  await initAuthority(certs);
+  await issue(certs, { role: 'node', name: 'n1', days: 5 });
+  for (const [name, days] of Object.entries({ admin: 5, guest: 5, former: -1 }))
+    await issue(certs, { role: 'user', name, days });
+
+  await provideCertificates(directory, ['n1']);
+  const daysLeft = listCertificates(certs).map(({ name, expiresAt }) => [
+    name,
+    Math.round((expiresAt! - Date.now()) / DAY_MS),
+  ]);
+  expect(Object.fromEntries(daysLeft)).toEqual({ ca: 3_650, n1: 365, admin: 365, guest: 5, former: -1 });
+});
