@@ -115,7 +115,10 @@ class NodeShell {
 
   async start(hopeless: StoreDamage | null): Promise<Opening> {
     try {
-      await this.#directory.open(hopeless, (damage) => this.#metDamage(damage));
+      await this.#directory.open(hopeless, {
+        isBusy: () => this.#movesComeFirst(),
+        onDamage: (damage) => this.#metDamage(damage),
+      });
       this.#makeRunner();
       await this.#recover();
     } catch (error) {
@@ -221,6 +224,13 @@ class NodeShell {
     this.#topologyFile = new TopologyFile(this.#directory.disk, (error) =>
       this.log.warn('topology_not_saved', { error }),
     );
+  }
+
+  /** Replicas are copied before what they have left is removed, unless the disk needs the room. */
+  #movesComeFirst(): boolean {
+    const { core } = this.#runner;
+    if (core.diskFull || core.room.full) return false;
+    return core.topology()?.records.some(({ learners }) => learners.length > 0) === true;
   }
 
   /** An end without a good-bye: what was acknowledged is on disk, everything else is for recovery. */

@@ -7,6 +7,7 @@ import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { copyFileSync, mkdirSync, readdirSync, readFileSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { Level } from 'level';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
@@ -105,6 +106,23 @@ describe('LevelStore on disk', () => {
     expect(await size('b')).toBeLessThan(1_000_000);
     expect(await size('c')).toBeGreaterThan(9_000_000);
     expect(text(store.getSync(bytes('c7')))).toHaveLength(100_000);
+    await close(store);
+  });
+
+  it.each([
+    ['it has ended', 60_000, false],
+    ['its time is over', 1_000, true],
+  ])('removes nothing beside work that comes first, until %s', async (_, clearDeferMs, staysBusy) => {
+    let isBusy = true;
+    const options = { disk: new NodeDisk(directory.path), path: 'store', clearDeferMs, isBusy: () => isBusy };
+    const store = await openLevelStore(join(directory.path, 'store'), options);
+    await write(store, put('a1', 'v'));
+    const cleared = call<void>((done) => store.clear(bytes('a'), bytes('b'), done));
+    await delay(200);
+    expect(text(store.getSync(bytes('a1')))).toBe('v');
+    isBusy = staysBusy;
+    await cleared;
+    expect(store.getSync(bytes('a1'))).toBeUndefined();
     await close(store);
   });
 

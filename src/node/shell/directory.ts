@@ -21,10 +21,12 @@ import type { Topology } from '../../common/topology.ts';
 import { type NodeCoreOptions, storedCheckpoint } from '../core/index.ts';
 import { FATES, type Findings, isHit, judge, type Verdict } from '../damage/index.ts';
 import { type Format, mendFormat, openFormat, readTopology, TOPOLOGY_NAME } from '../meta/index.ts';
-import { type Mended, type NodeStore, openLevelStore } from '../store/index.ts';
+import { type LevelStoreOptions, type Mended, type NodeStore, openLevelStore } from '../store/index.ts';
 import { type OpenedWal, type OpenWal, openWal, WAL_DEFAULTS } from '../wal/index.ts';
 import type { NodeOptions } from './options.ts';
 
+/** Who hears the store, and tells it of other work. */
+type StoreOwner = Required<Pick<LevelStoreOptions, 'isBusy' | 'onDamage'>>;
 /** Who hears the WAL, and runs its timers. */
 type WalOwner = Pick<OpenWal, 'listener' | 'schedule'>;
 
@@ -72,7 +74,7 @@ export class NodeDirectory {
   }
 
   /** Opens all but the WAL. A store that is `hopeless`, or cannot be opened, is set aside for an empty one. */
-  async open(hopeless: StoreDamage | null, onDamage: (damage: StoreDamage) => void): Promise<void> {
+  async open(hopeless: StoreDamage | null, owner: StoreOwner): Promise<void> {
     const { dataDirectory, id, tableCheckIntervalMs } = this.#options;
     const memory = this.#options.surroundings?.memory;
     if (memory === undefined) {
@@ -102,7 +104,7 @@ export class NodeDirectory {
         disk,
         path: STORE,
         mends: true,
-        onDamage,
+        ...owner,
         ...turns,
       });
     };

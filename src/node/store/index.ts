@@ -8,5 +8,6 @@ export {
   type NodeStore,
   openLevelStore,
 } from './level-store.ts';
+export type { LevelStoreOptions } from './options.ts';
 export { closedError } from './range-removal.ts';
 export { type StorageFigures, storageFigures } from './storage-figures.ts';

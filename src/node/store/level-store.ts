@@ -263,9 +263,10 @@ export class LevelStore implements Store {
 
   clear(from: Uint8Array, to: Uint8Array, done: Callback): void {
     const range = { from, to };
+    const deferredUntil = performance.now() + this.#options.clearDeferMs;
     this.#clearing.add(range);
     this.#enqueue(() => {
-      const removal = this.#removals.then(() => this.#clear(range));
+      const removal = this.#removals.then(() => this.#clear(range, deferredUntil));
       this.#removals = removal.catch(() => undefined);
       settle(removal, 'clear', (error) => {
         this.#clearing.delete(range);
@@ -406,9 +407,10 @@ export class LevelStore implements Store {
     for (const { batch } of group) recent.add(batch);
   }
 
-  #clear(range: RowRange): Promise<void> {
+  #clear(range: RowRange, deferredUntil: number): Promise<void> {
     return new RangeRemoval(this.#options, {
       isClosing: () => this.#closing,
+      isDeferred: () => performance.now() < deferredUntil && this.#options.isBusy?.() === true,
       level0Files: () => readFigures(this.#database).level0Files,
       sizeOf: (from, to) => this.sizeOf(from, to),
       keys: async (from, to, rowsMax) =>

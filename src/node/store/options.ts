@@ -28,6 +28,8 @@ export const LEVEL_STORE_DEFAULTS = {
   reclaimBytesMin: 1024 * 1024,
   /** `clear` waits while level 0 holds this many files; LevelDB slows all writes at 8. */
   clearLevel0FilesMax: 6,
+  /** So long after it was asked for, `clear` waits no more for work that `isBusy` tells of. */
+  clearDeferMs: 30_000,
 } as const;
 
 type Numbers<T> = { readonly [name in keyof T]: number };
@@ -39,6 +41,8 @@ export interface LevelStoreOptions extends Numbers<typeof LEVEL_STORE_DEFAULTS> 
   readonly path: string;
   /** Damage is mended or cut out instead of refused: for who takes care of `checked.lost`. */
   readonly mends?: boolean;
+  /** Whether there is work that comes before removals, which cost as much as writing the rows has. */
+  readonly isBusy?: () => boolean;
   /** Told once of damage that is met while it is open, before any call fails for it. Opening it again mends it. */
   readonly onDamage?: (damage: StoreDamage) => void;
 }

@@ -22,6 +22,8 @@ export interface RemovalOptions {
 /** What the store does for it. */
 export interface RemovalHost {
   isClosing(): boolean;
+  /** Whether other work comes first for now. */
+  isDeferred(): boolean;
   level0Files(): number;
   /** What the tables hold of a range, about, bytes. */
   sizeOf(from: Uint8Array, to: Uint8Array): Promise<number>;
@@ -40,6 +42,8 @@ export function closedError(): DiskError {
 function pause(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms));
 }
+
+const DEFERRED_LOOK_MS = 100;
 
 /** Halvings after which a part may be longer: what its keys have in common takes eight for each byte. */
 const CUT_STEPS_MAX = 1_000;
@@ -103,9 +107,10 @@ export class RangeRemoval {
     }
   }
 
-  /** Waits while LevelDB has as much to do as it may. */
+  /** Waits while other work comes first, and while LevelDB has as much to do as it may. */
   async #turn(): Promise<void> {
     const { clearLevel0FilesMax, clearPauseMs } = this.#options;
+    while (!this.#host.isClosing() && this.#host.isDeferred()) await pause(DEFERRED_LOOK_MS);
     while (!this.#host.isClosing() && this.#host.level0Files() >= clearLevel0FilesMax)
       await pause(clearPauseMs);
     if (this.#host.isClosing()) throw closedError();
