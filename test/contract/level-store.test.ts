@@ -111,20 +111,33 @@ describe('LevelStore on disk', () => {
 
   it.each([
     ['it has ended', 60_000, false],
-    ['its time is over', 1_000, true],
-  ])('removes nothing beside work that comes first, until %s', async (_, clearDeferMs, staysBusy) => {
-    let isBusy = true;
-    const options = { disk: new NodeDisk(directory.path), path: 'store', clearDeferMs, isBusy: () => isBusy };
-    const store = await openLevelStore(join(directory.path, 'store'), options);
-    await write(store, put('a1', 'v'));
-    const cleared = call<void>((done) => store.clear(bytes('a'), bytes('b'), done));
-    await delay(200);
-    expect(text(store.getSync(bytes('a1')))).toBe('v');
-    isBusy = staysBusy;
-    await cleared;
-    expect(store.getSync(bytes('a1'))).toBeUndefined();
-    await close(store);
-  });
+    ['its time is over', 2_000, true],
+  ])(
+    'removes only small ranges beside work that comes first, until %s',
+    async (_, clearDeferMs, staysBusy) => {
+      let isBusy = true;
+      const options = {
+        disk: new NodeDisk(directory.path),
+        path: 'store',
+        clearDeferMs,
+        isBusy: () => isBusy,
+      };
+      const store = await openLevelStore(join(directory.path, 'store'), options);
+      const large = Array.from({ length: 200 }, (_, at) =>
+        put(`a2${at}`, randomBytes(10_000).toString('latin1')),
+      );
+      await write(store, put('a1', 'v'), ...large, put('c1', 'v'));
+      await sync(store);
+      await call<void>((done) => store.clear(bytes('c'), bytes('d'), done));
+      const cleared = call<void>((done) => store.clear(bytes('a'), bytes('b'), done));
+      await delay(200);
+      expect(text(store.getSync(bytes('a1')))).toBe('v');
+      isBusy = staysBusy;
+      await cleared;
+      expect(store.getSync(bytes('a1'))).toBeUndefined();
+      await close(store);
+    },
+  );
 
   it('removes one range at a time', async () => {
     const store = await open(directory.path);
