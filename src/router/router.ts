@@ -174,6 +174,7 @@ class Router {
     return new ControlDesk({
       makeController: () => new Controller({ random, bootstrap: this.#settings.bootstrap, options }),
       routers: () => this.#roster(),
+      known: () => this.#known.snapshot(),
       onTopology: (topology) => this.#takeTopology(topology),
       onDamage: (partition, replica) => this.#scrubs.meetDamage(partition, replica),
       addresses: this.#addresses,

@@ -31,8 +31,9 @@ describe('faults of controllers with a lease', { timeout: 300_000 }, () => {
     expect(SEAT_PATHS.filter((path) => !paths.includes(path))).toEqual([]);
   });
 
+  // 781: only routers knew of a reservation that a restored etcd had lost.
   // 2133: a write of an earlier run in the same term came late. 2280: a leader that was only late stayed "unavailable".
-  it.each([2133, 2280])('are got over in seed %i', (seed) => {
+  it.each([781, 2133, 2280])('are got over in seed %i', (seed) => {
     expect(() => simulate(seed, {})).not.toThrow();
   });
 

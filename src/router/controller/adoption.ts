@@ -3,7 +3,7 @@
  * Resets what is remembered about an attempt when its epoch is over.
  * INVARIANT: only what the store has confirmed becomes a partition's record; what it once held is kept as hearsay.
  */
-import { laterAccess, type PartitionRecord } from '../../common/topology.ts';
+import { laterAccess, type PartitionRecord, type Topology } from '../../common/topology.ts';
 import { contradicts } from './formation/index.ts';
 import { finishChange } from './leaders/index.ts';
 import {
@@ -24,10 +24,15 @@ export function hearNode(context: Context, node: NodeState): void {
     if (state === undefined) continue;
     for (const report of reports.values()) hearPromise(state, report.promiseEpoch);
   }
-  if (node.knownTopology?.clusterId !== context.store.cluster()!.clusterId) return;
+  hearTopology(context, node.knownTopology);
+}
+
+/** Collects what a node or a router was once pushed, and says more than the store. */
+export function hearTopology(context: Context, known: Topology | null): void {
+  if (known?.clusterId !== context.store.cluster()!.clusterId) return;
   // A store that was put back must not bring revoked rights back with it.
-  context.pending.access = laterAccess(context.pending.access, node.knownTopology.access);
-  for (const record of node.knownTopology.records) {
+  context.pending.access = laterAccess(context.pending.access, known.access);
+  for (const record of known.records) {
     const state = context.partitions.get(record.partition);
     if (state !== undefined) hearRecord(state, record);
   }

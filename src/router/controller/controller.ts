@@ -18,7 +18,7 @@ import {
 import type { AckName, Heartbeat, ReplicaReport, SealReply } from '../../wire/protocol/index.ts';
 import { offerAccess, stepAccess } from './access.ts';
 import { requestAck, stepAcks } from './ack-defaults.ts';
-import { adopt, hearNode } from './adoption.ts';
+import { adopt, hearNode, hearTopology } from './adoption.ts';
 import { type Formation, stepFormation } from './formation/index.ts';
 import { balanceLeaders, drainLeaders, takeSealReply } from './leaders/index.ts';
 import { stepPartition } from './partition-steps.ts';
@@ -105,6 +105,14 @@ export class Controller {
       state.found = true;
       state.foundLeaderless = state.record?.leader === null && state.record.epoch > 0;
     }
+  }
+
+  /**
+   * Takes what its router has been told before, right after `load`. A reservation that no node has heard of, and a restored store has
+   * lost, would else keep that router waiting for its leader for ever.
+   */
+  routerKnows(topology: Topology | null): void {
+    if (this.formed) hearTopology(this.#context, topology);
   }
 
   /** A node's control stream is up and its first message has been read. Its reports are all that it holds. */

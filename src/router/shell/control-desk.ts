@@ -16,7 +16,7 @@ import { Hearing } from './hearing.ts';
 export interface ControlDeskOptions
   extends Pick<
     ControllerShellOptions,
-    'routers' | 'onTopology' | 'onDamage' | 'addresses' | 'onFatal' | 'log'
+    'routers' | 'known' | 'onTopology' | 'onDamage' | 'addresses' | 'onFatal' | 'log'
   > {
   makeController(): Controller;
 }

@@ -60,6 +60,8 @@ export interface ControllerShellOptions {
   readonly onDamage: (partition: number, replica: Replica) => void;
   /** What is told of routers with the topology. */
   readonly routers: () => readonly RouterRecord[];
+  /** What the router has been told of the topology so far. */
+  readonly known?: () => Topology | null;
   readonly counts: ControllerCounts;
   /** Of the store. */
   readonly storeId: string;
@@ -120,6 +122,7 @@ export class ControllerShell implements ControlHandler {
   /** Loads all of the store into the core, and starts its clock. `waitedMs`: see `Controller.load`. */
   start({ entries }: StoreState, waitedMs?: (node: string) => number): void {
     this.#controller.load(performance.now(), [...entries.values()], waitedMs);
+    this.#controller.routerKnows(this.#options.known?.() ?? null);
     this.#ticker = new Ticker(TICK_MS, () => this.#tick());
     this.#drain();
   }

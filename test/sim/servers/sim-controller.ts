@@ -40,6 +40,7 @@ export interface Housemate {
   start(): void;
   crash(): void;
   topologyPushed(change: Topology): void;
+  knownTopology(): Topology | null;
 }
 
 export class SimController {
@@ -222,7 +223,10 @@ export class SimController {
   private takeOver(mandate: Mandate): void {
     this.around.control.dismiss(this.id);
     const core = this.makeCore(mandate);
-    this.event((loaded, now) => loaded.load(now, [...mandate.state.entries.values()], mandate.waitedMs));
+    this.event((loaded, now) => {
+      loaded.load(now, [...mandate.state.entries.values()], mandate.waitedMs);
+      loaded.routerKnows(this.housemate?.knownTopology() ?? null);
+    });
     this.startTicks(core);
   }
 

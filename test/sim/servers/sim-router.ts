@@ -59,6 +59,10 @@ export class SimRouter implements SessionServer, Housemate {
     return this.proxy !== null;
   }
 
+  knownTopology(): Topology | null {
+    return this.running ? (this.known?.snapshot() ?? null) : null;
+  }
+
   readonly handler: KeyValueHandler = {
     onStream: (peer, connection) => {
       if (this.stopping) throw new RingkeepError('SHUTTING_DOWN', 'the process is stopping');
