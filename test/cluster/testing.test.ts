@@ -174,8 +174,9 @@ describe('close', () => {
       console.log(JSON.stringify({ left: [...handles, ...left], directory: cluster.nodes[0].directory }));`);
       expect({ status, stderr }).toEqual({ status: 0, stderr: '' });
       const { left, directory } = JSON.parse(stdout);
-      // These keep no process alive, and cannot be cancelled: Node's date for headers, and that of grpc-js after a refused connection.
-      expect(left.filter((stack: string) => !/utcDate|Subchannel.startBackoff/.test(stack))).toEqual([]);
+      // These keep no process alive, and cannot be cancelled: Node's date for headers, and those of grpc-js for a connection that was refused, or is being made.
+      const harmless = /utcDate|Subchannel.startBackoff|PickFirstLoadBalancer.startConnecting/;
+      expect(left.filter((stack: string) => !harmless.test(stack))).toEqual([]);
       expect(directory && existsSync(directory)).toBe(storage === 'disk' ? false : null);
     },
   );
