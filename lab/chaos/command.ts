@@ -104,6 +104,8 @@ export function addChaosCommand(program: Command, done: (status: number) => void
         );
       if (!flags.etcd && (isGiven('outageSeconds') || isGiven('slack')))
         command.error('error: --outage-seconds and --slack need --etcd');
+      if (flags.etcd && flags.clients < 3)
+        command.error('error: --etcd needs 3 clients or more: one for each router, and a direct one');
       try {
         const { chaos } = await import('./main.ts');
         done(await chaos(flags));

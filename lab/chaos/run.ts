@@ -217,6 +217,7 @@ class Run<C extends ChaosCluster> {
       access: () => cluster.access,
       overseer: cluster.overseer,
       nodes: cluster.nodeAddresses,
+      routerZones: cluster.routerZones ?? [],
       partitions: size.partitions,
       keyspace,
       clients,

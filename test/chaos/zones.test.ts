@@ -47,6 +47,11 @@ it('meets the bounds of every loss, and reports them', { timeout: TIMEOUT_MS }, 
   for (const { kind, what } of bounds) expect(page).toContain(`<td>${kind}</td><td>${what}</td>`);
 });
 
+it('has a client at each router that it kills, however few there are', { timeout: TIMEOUT_MS }, async () => {
+  const { faults } = await runEach(['router-dies', 'controller-dies'], '--clients', '3', '--slack', '3');
+  for (const { proof } of faults) expect(proof).toMatch(/with [1-9]\d* connections of clients/);
+});
+
 it('makes faults of the usual cluster in zones too', { timeout: TIMEOUT_MS }, async () => {
   const { rulings } = await runEach(['split-minority', 'kill-router', 'kill-all', 'wipe', 'join']);
   expect(rulings.find(({ guarantee }) => guarantee === 'G10')?.result).toBe('held');
@@ -70,6 +75,7 @@ it.each([
   [['--faults', 'zone-cut'], 'zone-cut [not here: needs --etcd]'],
   [['--etcd', '--nodes', '5'], 'cannot be used with'],
   [['--slack', '2'], 'need --etcd'],
+  [['--etcd', '--clients', '2'], 'needs 3 clients or more'],
 ])('refuses %j where there is no etcd', async (args, text) => {
   const { status, stderr } = await runCommand(['chaos', ...args], {
     env: { ...process.env, PATH: '/nowhere' },

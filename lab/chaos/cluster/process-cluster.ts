@@ -161,6 +161,10 @@ export class ProcessCluster implements ChaosCluster {
     return [...this.nodes, ...this.spares].map((node) => this.#forClients(node));
   }
 
+  get routerZones(): string[] {
+    return this.routers.flatMap((router) => this.zones?.of(router) ?? []);
+  }
+
   #forClients({ name, address }: ClusterProcess): string {
     return this.zones?.clientAddress(name) ?? address;
   }

@@ -35,6 +35,8 @@ export interface ChaosCluster {
   readonly processes: readonly Member[];
   /** HOST:PORT of the nodes, for clients that go to leaders directly; none: they are not reached from here. */
   readonly nodeAddresses: readonly string[];
+  /** The zone of each router, where faults hit one of several. */
+  readonly routerZones?: readonly string[];
   /** All processes are of this machine: they have one clock, and their memory can be seen. */
   readonly oneMachine: boolean;
   /** Of every process; null: nobody can read them. */

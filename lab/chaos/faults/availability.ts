@@ -41,7 +41,10 @@ function demandService(scene: Scene, until?: number): void {
 }
 
 async function routerDies(scene: Scene, router: ClusterProcess): Promise<Act> {
-  const carried = await metricOf(router, /^ringkeep_router_sessions\b/);
+  // After an earlier fault they take a moment to come back.
+  const sessions = async (missing: (text: string) => null): Promise<number | null> =>
+    (await metricOf(router, /^ringkeep_router_sessions\b/)) || missing('none is connected');
+  const carried = await eventually(`clients of ${router.name}`, sessions);
   const play = async (): Promise<string> => {
     const { pid } = router;
     const from = nowUs();
@@ -57,7 +60,6 @@ async function routerDies(scene: Scene, router: ClusterProcess): Promise<Act> {
         from,
         to,
       });
-    confirm(carried > 0, `no client was connected to ${router.name}`);
     return `SIGKILL has ended ${pid}, with ${carried} connections of clients`;
   };
   return { target: router.name, play };

@@ -67,6 +67,8 @@ export interface WorkbenchOptions {
   readonly overseer: AccessOptions | undefined;
   /** HOST:PORT of the nodes. */
   readonly nodes: readonly string[];
+  /** One client prefers the router of each. The others spread by chance, which may leave a router without any. */
+  readonly routerZones: readonly string[];
   readonly partitions: number;
   /** Where all keys are; empty: the default keyspace. */
   readonly keyspace: string;
@@ -105,16 +107,17 @@ export class Workbench {
 
   /** Connects the clients. Rejects with RingkeepError UNAVAILABLE. */
   async open(): Promise<void> {
-    const { clients } = this.options;
-    for (let at = 0; at < clients; at += 1) this.#connected.push(this.connect(at % 2 === 1));
+    const { clients, routerZones } = this.options;
+    for (let at = 0; at < clients; at += 1)
+      this.#connected.push(at % 2 === 1 ? this.connect(true) : this.connect(false, routerZones[at / 2]));
     this.#clients = this.#connected.map((client) => inKeyspace(client, this.options.keyspace));
     await Promise.all(this.#connected.map((client) => client.ready({ timeoutMs: READY_MS })));
   }
 
   /** Returns one more client, recorded like the others; its caller closes it. */
-  connect(direct: boolean): RingkeepClient {
+  connect(direct: boolean, zone = ''): RingkeepClient {
     const { url, nodes, timeoutMs } = this.options;
-    const common = { ...this.options.access(), requestTimeoutMs: timeoutMs };
+    const common = { ...this.options.access(), requestTimeoutMs: timeoutMs, zone };
     if (!direct || nodes.length === 0) return connect(url, { ...common, recorder: this.#recorder });
     const recorder = (event: HistoryEvent): void => {
       if (event.op !== 'watch') this.direct.add(event.client);
