@@ -51,6 +51,7 @@ import {
   NodeMetrics,
   type NodeOptions,
   type Opening,
+  othersTakeCopies,
   PeerLinks,
   ReplicaStats,
   type RunnerOutputs,
@@ -230,7 +231,7 @@ class NodeShell {
   #movesComeFirst(): boolean {
     const { core } = this.#runner;
     if (core.diskFull || core.room.full) return false;
-    return core.topology()?.records.some(({ learners }) => learners.length > 0) === true;
+    return othersTakeCopies(core.topology(), this.options.id);
   }
 
   /** An end without a good-bye: what was acknowledged is on disk, everything else is for recovery. */

@@ -128,8 +128,8 @@ describe('LevelStore on disk', () => {
       );
       await write(store, put('a1', 'v'), ...large, put('c1', 'v'));
       await sync(store);
-      await call<void>((done) => store.clear(bytes('c'), bytes('d'), done));
       const cleared = call<void>((done) => store.clear(bytes('a'), bytes('b'), done));
+      await call<void>((done) => store.clear(bytes('c'), bytes('d'), done));
       await delay(200);
       expect(text(store.getSync(bytes('a1')))).toBe('v');
       isBusy = staysBusy;

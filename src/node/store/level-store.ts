@@ -180,8 +180,8 @@ export class LevelStore implements Store {
   #flushing = false;
   #flushWaiting: Callback[] = [];
   readonly #clearing = new Set<RowRange>();
-  /** Ends with the removals so far: one at a time, so that the bounds of one are those of all. */
-  #removals: Promise<void> = Promise.resolve();
+  /** Each ends with its removals so far. One of each size at a time, so that the bounds of one are about those of all. */
+  readonly #removals = { small: Promise.resolve(), large: Promise.resolve() };
   /** Asked for in this event. */
   #reads: Read[] = [];
 
@@ -266,9 +266,7 @@ export class LevelStore implements Store {
     const deferredUntil = performance.now() + this.#options.clearDeferMs;
     this.#clearing.add(range);
     this.#enqueue(() => {
-      const removal = this.#removals.then(() => this.#clear(range, deferredUntil));
-      this.#removals = removal.catch(() => undefined);
-      settle(removal, 'clear', (error) => {
+      settle(this.#clearInTurn(range, deferredUntil), 'clear', (error) => {
         this.#clearing.delete(range);
         done(error);
       });
@@ -405,6 +403,23 @@ export class LevelStore implements Store {
     }
     await chained.write().catch((error: unknown) => this.#reader.fail(asDamage(error)));
     for (const { batch } of group) recent.add(batch);
+  }
+
+  /** Small ranges wait for no other work, nor for large ones that do: there may be thousands, and every write is checked against each. */
+  async #clearInTurn(range: RowRange, deferredUntil: number): Promise<void> {
+    const isLarge = await this.#inTurn('small', async () => {
+      if ((await this.sizeOf(range.from, range.to)) >= this.#options.reclaimBytesMin) return true;
+      await this.#clear(range, 0);
+      return false;
+    });
+    if (isLarge) await this.#inTurn('large', () => this.#clear(range, deferredUntil));
+  }
+
+  #inTurn<T>(size: 'small' | 'large', work: () => Promise<T>): Promise<T> {
+    const done = this.#removals[size].then(work);
+    const ignore = (): void => {};
+    this.#removals[size] = done.then(ignore, ignore);
+    return done;
   }
 
   #clear(range: RowRange, deferredUntil: number): Promise<void> {

@@ -55,8 +55,6 @@ export class RangeRemoval {
   /** Where what is removed and not given back yet begins, and how much of it there was, bytes. */
   #owedFrom: Uint8Array = new Uint8Array(0);
   #owedBytes = 0;
-  /** Small ranges wait for no other work: there may be thousands, and every write is checked against each. */
-  #isLarge = false;
 
   constructor(options: RemovalOptions, host: RemovalHost) {
     this.#options = options;
@@ -66,7 +64,6 @@ export class RangeRemoval {
   /** Resolves when the range is empty and its space is free. Rejects with DiskError, also when the store is closed meanwhile. */
   async run(from: Uint8Array, to: Uint8Array): Promise<void> {
     this.#owedFrom = from;
-    this.#isLarge = (await this.#host.sizeOf(from, to)) >= this.#options.reclaimBytesMin;
     for (let cursor = from; Buffer.compare(cursor, to) < 0; ) {
       await this.#turn();
       const began = performance.now();
@@ -113,7 +110,7 @@ export class RangeRemoval {
   /** Waits while other work comes first, and while LevelDB has as much to do as it may. */
   async #turn(): Promise<void> {
     const { clearLevel0FilesMax, clearPauseMs } = this.#options;
-    while (this.#isLarge && !this.#host.isClosing() && this.#host.isDeferred()) await pause(DEFERRED_LOOK_MS);
+    while (!this.#host.isClosing() && this.#host.isDeferred()) await pause(DEFERRED_LOOK_MS);
     while (!this.#host.isClosing() && this.#host.level0Files() >= clearLevel0FilesMax)
       await pause(clearPauseMs);
     if (this.#host.isClosing()) throw closedError();
