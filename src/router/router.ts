@@ -53,6 +53,7 @@ import {
   askHot,
   ClusterScrubs,
   ControlDesk,
+  Inquiries,
   Knocks,
   KnownTopology,
   TopologyFeed,
@@ -98,6 +99,7 @@ class Router {
   readonly #seat: Seat;
   readonly #feed: TopologyFeed;
   readonly #knocks: Knocks;
+  readonly #inquiries: Inquiries;
   readonly #proxy: RequestProxy;
   readonly #watchers: TopologyWatchers;
   readonly #scrubs: ClusterScrubs;
@@ -156,6 +158,7 @@ class Router {
       helloTo: (node) => ({ ...this.#hello(node), router: this.#self() }),
       absent: () => this.#desk.shell?.absentNodes() ?? [],
     });
+    this.#inquiries = new Inquiries({ connector, addressOf, hello: () => this.#hello() });
     this.#feed = new TopologyFeed({
       connector,
       hello: () => ({ ...this.#hello(), router: this.#self() }),
@@ -259,6 +262,7 @@ class Router {
     this.#stopTicks?.();
     this.#feed.follow(null);
     this.#knocks.stop();
+    this.#inquiries.follow(null, []);
     this.#scrubs.stop();
     this.#desk.close();
   }
@@ -372,6 +376,7 @@ class Router {
     // A controller that has to rebuild the topology does not know it yet, and serves by what it has.
     this.#feed.follow(shell === null ? this.#toFollow() : null);
     this.#desk.refer(this.#heardOf());
+    this.#inquiries.follow(shell?.formed ? shell : null, this.#watchers.routers());
     if (shell !== null) {
       if (this.#seat.place.kind === 'etcd') this.#knocks.tick();
       if (!isDeepStrictEqual(this.#roster(), this.#known.routers)) shell.tellRouters();

@@ -1,6 +1,9 @@
 /** A router that follows the one with the embedded store. */
 import { expect, it } from 'vitest';
+import type { Topology } from '../../src/common/topology.ts';
+import type { RouterOptions } from '../../src/router/index.ts';
 import { grpcConnector } from '../../src/wire/dial/index.ts';
+import { keyOf } from '../support/fixtures/router.ts';
 import { CLIENT, Site, soon } from '../support/routers.ts';
 
 it('serves, passes orders on, leads a new node to the controller, and goes on without it', async () => {
@@ -43,4 +46,36 @@ it('serves, passes orders on, leads a new node to the controller, and goes on wi
   expect(await site.settled('r2', 'n1')).toBe('r1');
   await site.routers.get('r2')!.stop();
   await soon(async () => expect((await site.status('r1')).topology!.routers).toMatchObject([{ id: 'r1' }]));
+});
+
+it('is asked what it knows, so that a reservation which only it has heard of is overtaken', async () => {
+  /** As a store that was put back since has told it. */
+  const withLostReservation = ({ records: [first, ...others], ...rest }: Topology): Topology => {
+    const lost = { ...first!, epoch: first!.epoch + 5, leader: null, established: false };
+    return { ...rest, records: [lost, ...others] };
+  };
+  const surroundings: RouterOptions['surroundings'] = {
+    ...{ seed: 1, inMemory: false, onTopology: () => {} },
+    intercept: (services) => ({
+      ...services,
+      topology: {
+        onWatch: (peer, push) => {
+          if (peer.hello.router) push.send(withLostReservation(whole));
+          return services.topology!.onWatch(peer, push);
+        },
+      },
+    }),
+  };
+  const site = new Site();
+  await site.router('r1', { surroundings });
+  await site.startNodes(['r1']);
+  await site.settled('r1');
+  const whole = (await site.status('r1')).topology!;
+  const key = keyOf(0);
+  await site.client('r1').put(key, 'before');
+
+  await site.router('r2', { topology: site.url('r1') });
+  await site.settled('r2');
+  expect((await site.status('r1')).topology!.records[0]!.epoch).toBeGreaterThan(whole.records[0]!.epoch + 5);
+  expect(await site.client('r2').get(key)).toBe('before');
 });

@@ -74,6 +74,8 @@ export class Controller {
   readonly #context: Context;
   readonly #newClusterId: string;
   #formation: Formation = { mode: 'starting', waitingFor: 'the topology store' };
+  /** Kept while a store without a cluster is rebuilt. */
+  #ownRouterKnew: Topology | null = null;
   /** Time of the last tick, and of the last one before which there was anything to do or to tell. */
   #tickedAt = 0;
   #stirredAt = 0;
@@ -108,11 +110,12 @@ export class Controller {
   }
 
   /**
-   * Takes what its router has been told before, right after `load`. A reservation that no node has heard of, and a restored store has
-   * lost, would else keep that router waiting for its leader for ever.
+   * Takes what a router has been told before: its own right after `load`, others once it is `formed`. A reservation that no node has
+   * heard of, and a restored store has lost, would else keep that router waiting for its leader for ever.
    */
   routerKnows(topology: Topology | null): void {
     if (this.formed) hearTopology(this.#context, topology);
+    else this.#ownRouterKnew = topology;
   }
 
   /** A node's control stream is up and its first message has been read. Its reports are all that it holds. */
@@ -319,6 +322,8 @@ export class Controller {
     }
     adoptMovePlan(this.#context);
     for (const node of nodes.attached()) hearNode(this.#context, node);
+    hearTopology(this.#context, this.#ownRouterKnew);
+    this.#ownRouterKnew = null;
   }
 
   #settle(now: number, settled: Settled | null, read: boolean): void {

@@ -127,6 +127,11 @@ export class ControllerShell implements ControlHandler {
     this.#drain();
   }
 
+  /** Takes the topology that another router has; the next tick acts on it. */
+  routerKnows(topology: Topology): void {
+    this.#controller.routerKnows(topology);
+  }
+
   /** Stops the clock, and sends the nodes away. What the store still says is ignored. */
   stop(): void {
     this.#stopped = true;

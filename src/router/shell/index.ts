@@ -4,6 +4,7 @@ export { askHot } from './cluster-hot.ts';
 export { ClusterScrubs } from './cluster-scrubs.ts';
 export { ControlDesk, type Mandate } from './control-desk.ts';
 export { type ControllerCounts, ControllerShell, type NodeProtocol } from './controller-shell.ts';
+export { Inquiries } from './inquiries.ts';
 export { Knocks } from './knocks.ts';
 export { KnownTopology } from './known-topology.ts';
 export { TopologyFeed } from './topology-feed.ts';

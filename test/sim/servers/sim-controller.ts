@@ -10,6 +10,7 @@ import type { Topology } from '../../../src/common/topology.ts';
 import { Controller } from '../../../src/router/controller/controller.ts';
 import type { PlanStatus } from '../../../src/router/controller/replicas/move-status.ts';
 import type { BootstrapOptions, ControllerOptions } from '../../../src/router/controller/state/options.ts';
+import type { KnownTopology } from '../../../src/router/shell/known-topology.ts';
 import type { StoreCommit, TopologyStore } from '../../../src/router/store/topology-store.ts';
 import type { SeatChecks } from '../checks/seat-checks.ts';
 import { guarded } from '../sim-clock.ts';
@@ -61,6 +62,7 @@ export class SimController {
   private early: StoreCommit[] = [];
   /** By node: the last heartbeat that this process has heard, and of which run. */
   private readonly heard = new Map<string, { incarnation: string; boot: number; sequence: number }>();
+  private readonly inquired = new Set<KnownTopology>();
 
   constructor(id: string, around: ControllerSurroundings) {
     this.id = id;
@@ -124,6 +126,13 @@ export class SimController {
   /** The whole confirmed topology, or null before the cluster is formed. */
   topology(): Topology | null {
     return this.core?.formed === true ? this.core.topology() : null;
+  }
+
+  /** Takes what another router knows, once in each run and each life of that router. */
+  inquire(known: KnownTopology): void {
+    if (this.core?.formed !== true || this.process.paused || this.inquired.has(known)) return;
+    this.inquired.add(known);
+    this.event((core) => core.routerKnows(known.snapshot()));
   }
 
   /** Why partitions are not served, by partition. */
@@ -241,6 +250,7 @@ export class SimController {
     this.mandate = mandate;
     this.announced = false;
     this.heard.clear();
+    this.inquired.clear();
     this.core = new Controller({ random: world.random, bootstrap, options });
     return this.core;
   }

@@ -162,7 +162,10 @@ export class SimRouter implements SessionServer, Housemate {
     const { world, sessions, nodes, routers } = this.around;
     const reached = ({ id }: { id: string }): boolean => sessions.network.reachable(this.id, id);
     const holder = routers().find(({ controller }) => controller.id === this.controller.seat?.holder);
-    if (holder !== undefined && holder !== this && holder.running && reached(holder)) return holder.topology;
+    if (holder !== undefined && holder !== this && holder.running && reached(holder)) {
+      holder.controller.inquire(this.known!);
+      return holder.topology;
+    }
     const told =
       nodes.find((node) => node.knownTopology() !== null && reached(node))?.knownTopology() ?? null;
     if (told !== null && this.topology === null) world.count('router learnt the topology from a node');

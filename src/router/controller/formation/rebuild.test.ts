@@ -48,6 +48,17 @@ describe('a store that has lost everything', () => {
     }
   });
 
+  it('is rebuilt above a reservation that only the router has heard of', () => {
+    const cluster = settledCluster();
+    const known = cluster.runs[0]!.controller.topology();
+    const lost = { ...known.records[0]!, epoch: 40, leader: null, established: false };
+    cluster.stopControllers();
+    cluster.store.restore([]);
+    cluster.start({}, 9).controller.routerKnows({ ...known, records: [lost] });
+    cluster.until('rebuild', () => cluster.settled(), 5_000);
+    expect(cluster.store.record(lost.partition).epoch).toBeGreaterThan(40);
+  });
+
   it('stays fenced, and says for whom it waits, until a quorum has been heard', () => {
     const cluster = settledCluster();
     cluster.stopControllers();
