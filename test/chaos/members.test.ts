@@ -46,7 +46,16 @@ describe('nodes that come and go', () => {
 
   it('beside other faults', { timeout: TIMEOUT_MS }, async () => {
     const faults = ['--faults', 'join,drain,kill,kill-router,pause,split-one', '--mixed', '100'];
-    const { verdict, faults: met } = await chaos(...faults, '--rounds', '2', '--seconds', '300');
+    // It plans join and kill, then drain and kill-router. Of two rounds by chance, neither may have a move.
+    const { verdict, faults: met } = await chaos(
+      ...faults,
+      '--rounds',
+      '2',
+      '--seconds',
+      '300',
+      '--seed',
+      '4',
+    );
     expect(verdict).toBe('held');
     const rounds = new Map<number, Set<string>>();
     for (const { round, kind } of met) rounds.set(round, (rounds.get(round) ?? new Set()).add(kind));

@@ -4,6 +4,7 @@
  */
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { isDeepStrictEqual } from 'node:util';
 import type { PartitionRecord } from '#src/common/topology.ts';
 import { type ClusterProcess, eventually, processOf, STEP_MS, whenIn, whenLed } from '../cluster/index.ts';
 import { findProgram, missingPrograms, runProgram } from '../os/index.ts';
@@ -120,6 +121,15 @@ async function controllerPaused(scene: Scene): Promise<Act> {
   return { target: `${controller.name}, meanwhile ${node.name}`, lastsMs, play };
 }
 
+/** Resolves with the records that the backup has: it is taken again if a leader was handed over meanwhile. */
+function backUp(scene: Scene, backup: string): Promise<PartitionRecord[]> {
+  return eventually('a backup', async (missing) => {
+    const before = await stored(scene);
+    await runProgram('etcdctl', [...scene.zones.etcd[0]!.endpoint, 'snapshot', 'save', backup]);
+    return isDeepStrictEqual(before, await stored(scene)) ? before : missing('records change meanwhile');
+  });
+}
+
 /** Kills all members of etcd, and makes their directories anew from a backup. */
 async function restore({ zones }: Scene, backup: string): Promise<void> {
   // From etcd 3.6 on only the first of the two can do it.
@@ -157,8 +167,7 @@ async function etcdRestored(scene: Scene): Promise<Act> {
     return lines.filter(({ event }) => event === 'etcd_went_back' || event === 'store_has_forgotten').length;
   };
   const play = async (): Promise<string> => {
-    await runProgram('etcdctl', [...zones.etcd[0]!.endpoint, 'snapshot', 'save', backup]);
-    const old = await stored(scene);
+    const old = await backUp(scene, backup);
     await changeLeaders(scene, node);
     await settle(cluster);
     const alarmed = await alarms();
