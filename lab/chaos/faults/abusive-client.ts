@@ -5,7 +5,7 @@
  *
  * `flood` sends writes and ignores credit and retry-after; only the transport holds it back. `slow-reader` asks for long values and
  * never reads an answer. `half-open` opens connections, says the beginning of something, and nothing more. It says on stdout, one
- * line of JSON each, when that has shown an effect and, once its stdin has ended, what it was told. It signs in as the workloads do.
+ * line of JSON each, when that has shown an effect and, once its stdin or its stream has ended, what it was told. It signs in as the workloads do.
  */
 import { randomBytes } from 'node:crypto';
 import { connect as connectHttp2 } from 'node:http2';
@@ -63,6 +63,11 @@ function say(event: object): void {
   process.stdout.write(`${JSON.stringify(event)}\n`);
 }
 
+function reportAndExit(): void {
+  const report: AbuseReport = { event: 'report', sent, refused, wrong, refusedKeys };
+  process.stdout.write(`${JSON.stringify(report)}\n`, () => process.exit(0));
+}
+
 function requestOf(id: number, part: Partial<Request>): Request {
   return rawRequest({ id, timeLeftMs: 10_000, keyspace, ...part });
 }
@@ -86,7 +91,7 @@ class Flood {
         for (const reply of replies) this.#take(reply);
       },
       onGoaway: () => {},
-      onEnd: () => process.exit(0),
+      onEnd: reportAndExit,
     });
   }
 
@@ -216,10 +221,7 @@ function main([mode = '', address = '', partitions = '1', space = '']: readonly 
   else if (mode === 'slow-reader') for (let number = 0; number < 4; number += 1) void readNothing(address);
   else sayBeginnings(address);
   process.stdin.resume();
-  process.stdin.on('end', () => {
-    const report: AbuseReport = { event: 'report', sent, refused, wrong, refusedKeys };
-    process.stdout.write(`${JSON.stringify(report)}\n`, () => process.exit(0));
-  });
+  process.stdin.on('end', reportAndExit);
 }
 
 if (/abusive-client\.[jt]s$/.test(process.argv[1] ?? '')) main(process.argv.slice(2));

@@ -1,6 +1,5 @@
 /** Faults of clients: they flood, read nothing, or keep connections half open. Each is a process of its own (abusive-client.ts). */
 import { type ChildProcess, spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { RingkeepError } from '#src/common/errors.ts';
 import type { ChaosCluster } from '../cluster/index.ts';
@@ -15,16 +14,18 @@ import {
 } from './fault.ts';
 
 const PROGRAM = fileURLToPath(new URL('./abusive-client.js', import.meta.url));
-const EFFECT_MS = 10_000;
+/** The client has the lowest priority: on a busy machine, one turn of its loop takes seconds. */
+const EFFECT_MS = 20_000;
+const REPORT_MS = 20_000;
 const NOTHING: AbuseFacts = { sent: 0, refused: 0, wrong: 0, refusedKeys: [] };
 
-/** Resolves with the first line of this event; rejects when there is none in time. */
-function lineOf<T>(child: ChildProcess, event: string, timeoutMs: number): Promise<T> {
+/** Resolves with the first line of this event; rejects when the client ends without one, or there is none in time. */
+function lineOf<T>(child: ChildProcess, event: string, timeoutMs?: number): Promise<T> {
   return new Promise((resolve, reject) => {
     const none = (): void => reject(new RingkeepError('NOT_READY', `the client has said no ${event}`));
-    const timer = setTimeout(none, timeoutMs);
+    const timer = timeoutMs === undefined ? undefined : setTimeout(none, timeoutMs).unref();
     let text = '';
-    child.once('exit', () => setTimeout(none, 100));
+    child.once('close', none);
     child.stdout!.on('data', (chunk: Buffer) => {
       text += chunk.toString('utf8');
       const line = text.split('\n').find((one) => one.includes(`"event":"${event}"`) && one.endsWith('}'));
@@ -35,15 +36,19 @@ function lineOf<T>(child: ChildProcess, event: string, timeoutMs: number): Promi
   });
 }
 
-async function end(child: ChildProcess): Promise<AbuseFacts> {
-  if (child.exitCode !== null || child.signalCode !== null) return NOTHING;
-  const gone = once(child, 'exit');
-  const report = lineOf<AbuseReport>(child, 'report', 2_000);
-  child.stdin!.end();
-  const facts = await report.catch(() => NOTHING);
-  child.kill('SIGKILL');
-  await gone;
-  return facts;
+/** Returns what ends the client, and resolves with its report: that may also have come earlier, when the server sent it away. */
+function ending(child: ChildProcess): () => Promise<AbuseFacts> {
+  const gone = new Promise((resolve) => child.once('close', resolve));
+  const report = lineOf<AbuseReport>(child, 'report').catch(() => NOTHING);
+  return async () => {
+    const late = setTimeout(() => child.kill('SIGKILL'), REPORT_MS);
+    child.stdin!.end();
+    const facts = await report;
+    clearTimeout(late);
+    child.kill('SIGKILL');
+    await gone;
+    return facts;
+  };
 }
 
 /** Starts one, towards the router or a node. */
@@ -58,9 +63,10 @@ function start(context: FaultContext<ChaosCluster>, mode: string): ActiveFault {
   child.stdin!.on('error', () => {});
   const confirmed = lineOf<{ text: string }>(child, 'effect', EFFECT_MS).then(({ text }) => text);
   confirmed.catch(() => {});
+  const end = ending(child);
   let ended: Promise<AbuseFacts> | null = null;
   const abuse = (): Promise<AbuseFacts> => {
-    ended ??= end(child);
+    ended ??= end();
     return ended;
   };
   const undo = async (): Promise<void> => {
