@@ -75,7 +75,9 @@ it('is asked what it knows, so that a reservation which only it has heard of is 
   await site.client('r1').put(key, 'before');
 
   await site.router('r2', { topology: site.url('r1') });
-  await site.settled('r2');
-  expect((await site.status('r1')).topology!.records[0]!.epoch).toBeGreaterThan(whole.records[0]!.epoch + 5);
+  const epoch = ({ records }: Topology) => records[0]!.epoch;
+  await soon(async () =>
+    expect(epoch((await site.status('r1')).topology!)).toBeGreaterThan(epoch(whole) + 5),
+  );
   expect(await site.client('r2').get(key)).toBe('before');
 });

@@ -103,7 +103,10 @@ export class Site {
     return { ...JSON.parse(json), topology };
   }
 
-  /** Waits until a router knows of a controller, and every partition has a leader other than `without`; resolves with the controller. */
+  /**
+   * Waits until a router and a controller know of each other, and every partition has a leader other than `without`; resolves with the
+   * controller. The status is the controller's: the router itself may hear of it a moment later.
+   */
   settled(router: string, without = ''): Promise<string> {
     return soon(async () => {
       const { routers, topology, unavailable, waitingFor } = await this.status(router);
@@ -112,6 +115,7 @@ export class Site {
         ({ leader, established }) => established && leader?.node !== without,
       );
       expect(led).toHaveLength(topology!.partitions);
+      expect(routers.map(({ id }) => id)).toContain(router);
       const controllers = routers.filter(({ controller }) => controller);
       expect(controllers).toHaveLength(1);
       return controllers[0]!.id;
