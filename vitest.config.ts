@@ -22,6 +22,7 @@ const EXHAUSTIVE = [
 const ON_VIRTUAL_TIME = [
   'src/client/*/{backlog,discovery,lease,lock,lock-contention}.test.ts',
   'src/common/pulse.test.ts',
+  'src/router/shell/inquiries.test.ts',
   'src/wire/dial/frames.test.ts',
 ];
 const SIDE_BY_SIDE = {

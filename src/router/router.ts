@@ -158,7 +158,7 @@ class Router {
       helloTo: (node) => ({ ...this.#hello(node), router: this.#self() }),
       absent: () => this.#desk.shell?.absentNodes() ?? [],
     });
-    this.#inquiries = new Inquiries({ connector, addressOf, hello: () => this.#hello() });
+    this.#inquiries = new Inquiries({ connector, addressOf, helloTo: (id) => this.#hello(id), log });
     this.#feed = new TopologyFeed({
       connector,
       hello: () => ({ ...this.#hello(), router: this.#self() }),

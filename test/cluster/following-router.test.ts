@@ -5,6 +5,7 @@ import type { RouterOptions } from '../../src/router/index.ts';
 import { grpcConnector } from '../../src/wire/dial/index.ts';
 import { keyOf } from '../support/fixtures/router.ts';
 import { CLIENT, Site, soon } from '../support/routers.ts';
+import { SecureSite } from '../support/secure.ts';
 
 it('serves, passes orders on, leads a new node to the controller, and goes on without it', async () => {
   const site = new Site();
@@ -48,36 +49,40 @@ it('serves, passes orders on, leads a new node to the controller, and goes on wi
   await soon(async () => expect((await site.status('r1')).topology!.routers).toMatchObject([{ id: 'r1' }]));
 });
 
-it('is asked what it knows, so that a reservation which only it has heard of is overtaken', async () => {
-  /** As a store that was put back since has told it. */
-  const withLostReservation = ({ records: [first, ...others], ...rest }: Topology): Topology => {
-    const lost = { ...first!, epoch: first!.epoch + 5, leader: null, established: false };
-    return { ...rest, records: [lost, ...others] };
-  };
-  const surroundings: RouterOptions['surroundings'] = {
-    ...{ seed: 1, inMemory: false, onTopology: () => {} },
-    intercept: (services) => ({
-      ...services,
-      topology: {
-        onWatch: (peer, push) => {
-          if (peer.hello.router) push.send(withLostReservation(whole));
-          return services.topology!.onWatch(peer, push);
+it.each(['open', 'secure'])(
+  'is asked what it knows, so that a lost reservation is overtaken: %s',
+  async (kind) => {
+    /** As a store that was put back since has told it. */
+    const withLostReservation = ({ records: [first, ...others], ...rest }: Topology): Topology => {
+      const lost = { ...first!, epoch: first!.epoch + 5, leader: null, established: false };
+      return { ...rest, records: [lost, ...others] };
+    };
+    const surroundings: RouterOptions['surroundings'] = {
+      ...{ seed: 1, inMemory: false, onTopology: () => {} },
+      intercept: (services) => ({
+        ...services,
+        topology: {
+          onWatch: (peer, push) => {
+            if (peer.hello.router) push.send(withLostReservation(whole));
+            return services.topology!.onWatch(peer, push);
+          },
         },
-      },
-    }),
-  };
-  const site = new Site();
-  await site.router('r1', { surroundings });
-  await site.startNodes(['r1']);
-  await site.settled('r1');
-  const whole = (await site.status('r1')).topology!;
-  const key = keyOf(0);
-  await site.client('r1').put(key, 'before');
+      }),
+    };
+    const site = kind === 'secure' ? await SecureSite.prepare() : new Site();
+    const options = site instanceof SecureSite ? { security: { certs: site.certs } } : {};
+    await site.router('r1', { surroundings, ...options });
+    await site.startNodes(['r1'], undefined, options);
+    await site.settled('r1');
+    const whole = (await site.status('r1')).topology!;
+    const key = keyOf(0);
+    await site.client('r1').put(key, 'before');
 
-  await site.router('r2', { topology: site.url('r1') });
-  const epoch = ({ records }: Topology) => records[0]!.epoch;
-  await soon(async () =>
-    expect(epoch((await site.status('r1')).topology!)).toBeGreaterThan(epoch(whole) + 5),
-  );
-  expect(await site.client('r2').get(key)).toBe('before');
-});
+    await site.router('r2', { topology: site.url('r1'), ...options });
+    const epoch = ({ records }: Topology) => records[0]!.epoch;
+    await soon(async () =>
+      expect(epoch((await site.status('r1')).topology!)).toBeGreaterThan(epoch(whole) + 5),
+    );
+    expect(await site.client('r2').get(key)).toBe('before');
+  },
+);

@@ -127,9 +127,11 @@ export class ControllerShell implements ControlHandler {
     this.#drain();
   }
 
-  /** Takes the topology that another router has; the next tick acts on it. */
+  /** Takes the topology that another router has. */
   routerKnows(topology: Topology): void {
     this.#controller.routerKnows(topology);
+    this.#controller.stir();
+    this.#schedule();
   }
 
   /** Stops the clock, and sends the nodes away. What the store still says is ignored. */

@@ -2,16 +2,18 @@
  * A controller's question to each router that comes to follow it: what topology it has. A router takes no record that is older than its
  * own, so one that knows of a reservation which a restored store has lost would wait for that leader for ever.
  */
+import type { Log } from '../../common/log.ts';
 import type { RouterRecord, Topology } from '../../common/topology.ts';
 import { type Reconnecting, reconnecting } from '../../wire/dial/index.ts';
-import type { Connector, Hello, Subscription } from '../../wire/protocol/index.ts';
+import { type Connector, describe, type Hello, type Subscription } from '../../wire/protocol/index.ts';
 
 /** What it needs of its router. */
 export interface InquiryOptions {
   readonly connector: Pick<Connector, 'watchTopology'>;
   addressOf(router: RouterRecord): string;
-  /** Without the router's record: it does not follow. */
-  hello(): Hello;
+  /** Without the asker's record: it does not follow. */
+  helloTo(router: string): Hello;
+  readonly log: Pick<Log, 'warn'>;
 }
 
 /** One run of a controller. */
@@ -20,6 +22,8 @@ export interface Asker {
 }
 
 const BACKOFF = { minMs: 100, maxMs: 5_000 };
+/** Seconds have passed by then: a router that has merely gone is no longer asked. */
+const WARN_AT_FAILURE = 7;
 
 /** The questions of one router. */
 export class Inquiries {
@@ -46,15 +50,21 @@ export class Inquiries {
   }
 
   #ask(asker: Asker, router: RouterRecord): Reconnecting<Subscription> {
-    const { connector, addressOf, hello } = this.#options;
+    const { connector, addressOf, helloTo, log } = this.#options;
+    const address = addressOf(router);
+    let failures = 0;
     const inquiry: Reconnecting<Subscription> = reconnecting(
       ({ down }) =>
-        connector.watchTopology(addressOf(router), hello(), {
+        connector.watchTopology(address, helloTo(router.id), {
           onTopology: (topology) => {
             inquiry.stop();
             asker.routerKnows(topology);
           },
-          onEnd: down,
+          onEnd: (error) => {
+            if (error.code !== 'CLOSED' && ++failures === WARN_AT_FAILURE)
+              log.warn('router_address_unreachable', { router: router.id, address, reason: describe(error) });
+            down();
+          },
         }),
       BACKOFF,
     );
