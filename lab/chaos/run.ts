@@ -12,6 +12,7 @@ import { type CheckReport, checkHistory } from '../check/index.ts';
 import type { Demanding } from './bounds.ts';
 import type { ChaosCluster, ClusterSize, RenewalFacts, Target } from './cluster/index.ts';
 import {
+  type AbuseFacts,
   type ActiveFault,
   type FaultContext,
   type FaultDriver,
@@ -332,7 +333,11 @@ class Run<C extends ChaosCluster> {
     }
     const proofs = await Promise.all(injected.map(({ active }) => proofOf(active)));
     await Promise.all(injected.map((fault) => this.#end(fault)));
-    for (const { active } of injected) await this.#judgeAbuse(active);
+    for (const [at, { active }] of injected.entries()) {
+      const facts = await active.abuse?.();
+      if (facts === null) proofs[at] = { proof: '', problem: 'the client has not said what it was told' };
+      else if (facts !== undefined) this.#judgeAbuse(facts);
+    }
     this.target.heal();
     const to = nowUs();
     const after = injected.map(({ driver }) => driver.kind).join(', ');
@@ -410,9 +415,7 @@ class Run<C extends ChaosCluster> {
   }
 
   /** What was refused must be so truthfully. */
-  async #judgeAbuse(active: ActiveFault): Promise<void> {
-    const facts = await active.abuse?.();
-    if (facts === undefined) return;
+  #judgeAbuse(facts: AbuseFacts): void {
     this.floodRequests += facts.sent;
     this.floodRefused += facts.refused;
     this.#refusedKeys.push(...facts.refusedKeys);

@@ -1,5 +1,6 @@
 /** Faults of clients: they flood, read nothing, or keep connections half open. Each is a process of its own (abusive-client.ts). */
 import { type ChildProcess, spawn } from 'node:child_process';
+import { getPriority, setPriority } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { RingkeepError } from '#src/common/errors.ts';
 import type { ChaosCluster } from '../cluster/index.ts';
@@ -17,7 +18,6 @@ const PROGRAM = fileURLToPath(new URL('./abusive-client.js', import.meta.url));
 /** The client has the lowest priority: on a busy machine, one turn of its loop takes seconds. */
 const EFFECT_MS = 20_000;
 const REPORT_MS = 20_000;
-const NOTHING: AbuseFacts = { sent: 0, refused: 0, wrong: 0, refusedKeys: [] };
 
 /** Resolves with the first line of this event; rejects when the client ends without one, or there is none in time. */
 function lineOf<T>(child: ChildProcess, event: string, timeoutMs?: number): Promise<T> {
@@ -37,12 +37,17 @@ function lineOf<T>(child: ChildProcess, event: string, timeoutMs?: number): Prom
 }
 
 /** Returns what ends the client, and resolves with its report: that may also have come earlier, when the server sent it away. */
-function ending(child: ChildProcess): () => Promise<AbuseFacts> {
+function ending(child: ChildProcess): () => Promise<AbuseFacts | null> {
   const gone = new Promise((resolve) => child.once('close', resolve));
-  const report = lineOf<AbuseReport>(child, 'report').catch(() => NOTHING);
+  const report = lineOf<AbuseReport>(child, 'report').catch(() => null);
   return async () => {
     const late = setTimeout(() => child.kill('SIGKILL'), REPORT_MS);
     child.stdin!.end();
+    try {
+      if (child.exitCode === null) setPriority(child.pid!, getPriority());
+    } catch {
+      // Only root may hurry it.
+    }
     const facts = await report;
     clearTimeout(late);
     child.kill('SIGKILL');
@@ -64,8 +69,8 @@ function start(context: FaultContext<ChaosCluster>, mode: string): ActiveFault {
   const confirmed = lineOf<{ text: string }>(child, 'effect', EFFECT_MS).then(({ text }) => text);
   confirmed.catch(() => {});
   const end = ending(child);
-  let ended: Promise<AbuseFacts> | null = null;
-  const abuse = (): Promise<AbuseFacts> => {
+  let ended: Promise<AbuseFacts | null> | null = null;
+  const abuse = (): Promise<AbuseFacts | null> => {
     ended ??= end();
     return ended;
   };

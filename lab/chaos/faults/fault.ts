@@ -75,8 +75,8 @@ export interface ActiveFault {
   readonly demands?: readonly Demand[];
   /** Ends it. Idempotent. */
   undo(): Promise<void>;
-  /** Of abusive clients: ends them, and resolves with what they were told. */
-  abuse?(): Promise<AbuseFacts>;
+  /** Of abusive clients: ends them, and resolves with what they were told; null: they have not said. */
+  abuse?(): Promise<AbuseFacts | null>;
 }
 
 /** How large a cluster is. */

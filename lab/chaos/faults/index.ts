@@ -2,6 +2,7 @@
 export { LONG_KEY } from './abusive-client.ts';
 export { DRIVERS, RUNNING_DRIVERS, ZONE_DRIVERS } from './drivers.ts';
 export {
+  type AbuseFacts,
   type ActiveFault,
   type Demand,
   type FaultContext,
