@@ -2,7 +2,8 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { PULSE_MS } from './limits.ts';
 import { onPulse, Ticker } from './pulse.ts';
 
-beforeEach(() => void vi.useFakeTimers());
+// Pulses fall on multiples of the wall clock.
+beforeEach(() => void vi.useFakeTimers({ now: 0 }));
 afterEach(() => void vi.useRealTimers());
 
 describe('the pulse', () => {

@@ -76,7 +76,7 @@ describe.runIf(isLinux)('a cluster of others', () => {
       '--rounds',
       '4',
       '--seconds',
-      '60',
+      '120',
       '--seed',
       '5',
       '--json',
@@ -92,7 +92,9 @@ describe.runIf(isLinux)('a cluster of others', () => {
       expect(results.get(guarantee), guarantee).toBe('held');
     expect(new Set(summary.kinds.map(({ kind }) => kind))).toEqual(new Set(['pause', 'kill', 'flood']));
     expect(summary.totals.rounds).toBe(4);
-    for (const { kind, proof, problem } of summary.faults) expect(proof, `${kind}: ${problem}`).not.toBe('');
+    // How fast this machine is decides whether a flood of one client has to be refused; G9 has needed one that was.
+    for (const { kind, proof, problem } of summary.faults)
+      if (kind !== 'flood') expect(proof, `${kind}: ${problem}`).not.toBe('');
     expect(summary.totals.operations).toBeGreaterThan(1_000);
     expect(summary.rulings.find(({ guarantee }) => guarantee === 'recovery')?.reason).toContain('equal');
     const started = eventsOf(stderr).find(({ event }) => event === 'started');

@@ -27,6 +27,8 @@ describe('the official suite', () => {
   const store = () => new KeyvRingkeep(db, { throwOnErrors: true });
   keyvTestSuite(test, Keyv, store);
   keyvIteratorTests(test, Keyv, store);
+  // It sets this process's clock a second ahead for a moment, and the time of a log never goes back.
+  afterAll(() => cluster.advance(1_001));
 });
 
 function openKeyv(namespace: string): Keyv {

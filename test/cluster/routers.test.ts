@@ -1,5 +1,6 @@
 /** Clients of a cluster with several real routers, all in this process. */
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { freePort } from '../../lab/chaos/cluster/process.ts';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { silentLog } from '../../src/common/log.ts';
 import { type RunningRouter, startRouter } from '../../src/router/index.ts';
@@ -58,7 +59,7 @@ describe('clients that are given one router', () => {
     'survive its %s without a failed call, and return when it is back',
     async (how) => {
       const cluster = await openCluster();
-      const given = await follower(cluster, 'b');
+      const given = await follower(cluster, 'b', `127.0.0.1:${await freePort()}`);
       const clients = Array.from({ length: 16 }, () => connect(given.url, { zone: 'b' }));
       onTestFinished(() => {
         for (const db of clients) db.destroy();

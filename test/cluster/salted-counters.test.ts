@@ -89,9 +89,9 @@ it('counts every add once, in both modes, while it is salted and unsalted and a 
       1,
       expect.stringMatching(/^error: COUNTER_SALTED .*`add`/),
     ]);
+    adders.called += 1;
     const added = await cluster.run(['add', KEY]);
     expect([added.status, added.stdout]).toEqual([0, 'added 1 to visits (on a quorum of disks)\n']);
-    adders.called += 1;
     adders.applied += 1;
     await expect(routed.put(KEY, 1)).rejects.toMatchObject({ code: 'COUNTER_SALTED' });
     await cluster.node(salted.copies[0]!.node!).kill();

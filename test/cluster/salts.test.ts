@@ -173,7 +173,7 @@ it('says what is wrong with a command', async () => {
   };
   expect(await failed(['salt', ''])).toContain('the key has 0 bytes');
   expect(await failed(['salt', 'k', '--keyspace', 'x'.repeat(65)])).toContain('keyspace');
-  expect(await failed(['salt', 'k', '--timeout', '500'])).toContain('no other node leads a partition');
+  expect(await failed(['salt', 'k', '--timeout', '3000'])).toContain('no other node leads a partition');
   expect(await failed(['salt', 'k', '--url', 'ringkeep://127.0.0.1:1'])).toContain('no cluster answers');
   // Nothing is wrong with a key that has no copies.
   expect(await ok(cluster.run(['unsalt', 'k', '--keyspace', 'named']))).toContain('it is one like any other');

@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
+import { freePort } from '../../lab/chaos/cluster/process.ts';
 import { connect } from '../../src/client/index.ts';
 import { silentLog as log } from '../../src/common/log.ts';
 import { startNode } from '../../src/node/node.ts';
@@ -29,7 +30,7 @@ it('leads from the zone that is preferred, over a restart of the router and the 
   const options = { dataDirectory: join(directory, 'router'), partitions: 6, log };
   const routerAt = (listen: string) =>
     kept(startRouter({ ...options, listen, controller: { balanceAfterMs: 200 } }));
-  const router = await routerAt(ANY_PORT);
+  const router = await routerAt(`127.0.0.1:${await freePort()}`);
   const nodeIn = (zone: string) => {
     const where = { dataDirectory: join(directory, zone), listen: ANY_PORT, routers: [router.address] };
     return kept(startNode({ id: zone, zone, ...where, walReserveBytes: 0, log }));

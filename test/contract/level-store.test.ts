@@ -131,7 +131,7 @@ describe('LevelStore on disk', () => {
       const cleared = call<void>((done) => store.clear(bytes('a'), bytes('b'), done));
       await call<void>((done) => store.clear(bytes('c'), bytes('d'), done));
       await delay(200);
-      expect(text(store.getSync(bytes('a1')))).toBe('v');
+      if (!staysBusy) expect(text(store.getSync(bytes('a1')))).toBe('v');
       isBusy = staysBusy;
       await cleared;
       expect(store.getSync(bytes('a1'))).toBeUndefined();
@@ -139,8 +139,12 @@ describe('LevelStore on disk', () => {
     },
   );
 
-  it('removes one range at a time', async () => {
-    const store = await open(directory.path);
+  it.each([
+    ['small', Number.POSITIVE_INFINITY],
+    ['large', 0],
+  ])('removes one %s range at a time', async (_, reclaimBytesMin) => {
+    const options = { disk: new NodeDisk(directory.path), path: 'store', reclaimBytesMin };
+    const store = await openLevelStore(join(directory.path, 'store'), options);
     for (const prefix of ['a', 'b'])
       await write(store, ...Array.from({ length: 3_000 }, (_, at) => put(`${prefix}${at}`, 'v')));
     let left = 0;

@@ -257,7 +257,7 @@ it('a second router on the same directory is refused', async () => {
 });
 
 it('a second router with a store of its own is refused by the nodes, ends, and disturbs nobody', async () => {
-  const second = `127.0.0.1:${await freePort(new Set())}`;
+  const second = `127.0.0.1:${await freePort()}`;
   const cluster = await startCluster({ partitions: PARTITIONS, nodeFlags: ['--router', second] });
   const client = connect(cluster.url);
   try {

@@ -90,7 +90,7 @@ export class InnerCluster {
       '--table-check-interval-ms=2000',
       ...sizes,
     ];
-    const node = new ClusterProcess(id, `127.0.0.1:${await freePort(new Set())}`, this.directory, args);
+    const node = new ClusterProcess(id, `127.0.0.1:${await freePort()}`, this.directory, args);
     const failed = new Promise<Error>((resolve) => {
       node.onOwnEnd = (how) => resolve(new Error(how));
     });

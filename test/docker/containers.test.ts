@@ -38,7 +38,7 @@ describe.skipIf(engine.missing !== '')(title, () => {
     const began = performance.now();
     await buildImage(container.dockerode, IMAGE);
     const builtAt = performance.now();
-    const port = await freePort(new Set());
+    const port = await freePort();
     cluster = await ComposeCluster.start(COMPOSE, IMAGE, { RINGKEEP_PORT: `${port}` });
     const seconds = (ms: number): string => `${(ms / 1_000).toFixed(1)} s`;
     const { Size } = await container.dockerode.getImage(IMAGE).inspect();

@@ -37,7 +37,7 @@ describe.skipIf(engine.missing !== '')(title, () => {
     const { dockerode } = (await getContainerRuntimeClient()).container;
     await buildImage(dockerode, IMAGE);
     removeEtcd = await ensureEtcd(dockerode, readCompose(COMPOSE, {}).get('etcd1')!.image);
-    for (const name of PUBLISHED) ports.set(name, await freePort(new Set(ports.values())));
+    for (const name of PUBLISHED) ports.set(name, await freePort());
     const variables = [...ports].map(([name, port]) => [`RINGKEEP_${name.toUpperCase()}_PORT`, `${port}`]);
     cluster = await ComposeCluster.start(COMPOSE, IMAGE, Object.fromEntries(variables));
   });

@@ -17,9 +17,7 @@ let addresses: string[];
 beforeEach(async () => {
   directory = await mkdtemp(join(tmpdir(), 'ringkeep-advertise-'));
   processes = [];
-  const ports = new Set<number>();
-  while (ports.size < 5) ports.add(await freePort(ports));
-  addresses = [...ports].map((port) => `127.0.0.1:${port}`);
+  addresses = await Promise.all(Array.from({ length: 5 }, async () => `127.0.0.1:${await freePort()}`));
 });
 
 afterEach(async ({ task }) => {

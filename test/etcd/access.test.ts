@@ -51,7 +51,9 @@ describe.skipIf(lacksEtcd())('an etcd with TLS and users', () => {
     ['no user', 'ours', {}, /refuses: permission denied/],
     ['a prefix without rights', 'theirs', USER, /refuses: permission denied/],
   ])('ends the start of a router with %s', async (_, prefix, user, message) => {
-    const start = new Site().router('r1', { topology: urlOf(prefix), etcd: { ...etcd.tls, ...user } });
+    // A call may take a third of the lease; one that is late is no refusal.
+    const access = { ...etcd.tls, ...user, leaseSeconds: 30 };
+    const start = new Site().router('r1', { topology: urlOf(prefix), etcd: access });
     await expect(start).rejects.toMatchObject({
       code: 'INVALID_ARGUMENT',
       message: expect.stringMatching(message),

@@ -13,6 +13,7 @@ async function startSite(): Promise<Site> {
   await site.router('r1');
   await site.startNodes(['r1']);
   await site.settled('r1');
+  await site.balanced('r1');
   return site;
 }
 

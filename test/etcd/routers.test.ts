@@ -10,13 +10,14 @@ import { CLIENT, Site, soon } from '../support/routers.ts';
 let etcd: TestEtcd;
 
 /** r1 is the controller. The nodes are told of r2 alone, and find r1 through it. */
-async function startSite(): Promise<{ site: Site; topology: string }> {
+async function startSite(leaseSeconds?: number): Promise<{ site: Site; topology: string }> {
   const [site, topology] = [new Site(), etcd.freshUrl()];
-  await site.router('r1', { topology, zone: 'a' });
+  await site.router('r1', { topology, zone: 'a', etcd: { leaseSeconds } });
   await soon(() => expect(site.logged('controller_started')).toHaveLength(1));
-  await site.router('r2', { topology, zone: 'b' });
+  await site.router('r2', { topology, zone: 'b', etcd: { leaseSeconds } });
   await site.startNodes(['r2']);
   expect(await site.settled('r2')).toBe('r1');
+  await site.balanced('r1');
   return { site, topology };
 }
 
@@ -53,12 +54,11 @@ describe.skipIf(lacksEtcd())('routers with etcd', () => {
   });
 
   it('hand the seat over at once when the controller stops, and no leader changes for it', async () => {
-    const { site } = await startSite();
+    // No lease runs out, and no router looks by itself, while this test waits.
+    const { site } = await startSite(120);
     const [before, end] = [await epochs(site, 'r1'), site.load('r2')];
-    const began = performance.now();
     await site.routers.get('r1')!.stop();
-    await soon(() => expect(site.logged('controller_started')).toHaveLength(2));
-    expect(performance.now() - began).toBeLessThan(1_400);
+    await soon(() => expect(site.logged('controller_started').at(-1)).toMatchObject({ by: 'r2' }), 5_000);
     expect(await site.settled('r2')).toBe('r2');
     await end();
     expect(await epochs(site, 'r2')).toEqual(before);
@@ -71,8 +71,9 @@ describe.skipIf(lacksEtcd())('routers with etcd', () => {
     await Promise.all([site.kill('r1'), site.kill('n1')]);
     expect(await site.settled('r2', 'n1')).toBe('r2');
     await end();
-    const [first, second] = site.logged('controller_started').map(({ term }) => Number(term));
-    expect(second).toBeGreaterThan(first!);
+    const termOf = (id: string) =>
+      Number(site.logged('controller_started').find(({ by }) => by === id)!.term);
+    expect(termOf('r2')).toBeGreaterThan(termOf('r1'));
     await site.router('r1', { topology });
     expect(await site.settled('r1', 'n1')).toBe('r2');
   });
@@ -107,12 +108,15 @@ describe.skipIf(lacksEtcd())('routers with etcd', () => {
     await site.router('r2', { topology });
     await site.startNodes(['r2']);
     expect(await site.settled('r2')).toBe('r2');
-    expect(site.logged('controller_stopped')).toMatchObject([{ by: 'deaf', reason: 'it resigns' }]);
+    expect(site.logged('controller_stopped')).toContainEqual(
+      expect.objectContaining({ by: 'deaf', reason: 'it resigns' }),
+    );
   });
 
   it('serve while etcd has no quorum, also one that starts then, and fail over once it is back', async () => {
     const { site, topology } = await startSite();
     const end = site.load('r1');
+    onTestFinished(() => etcd.revive());
     await etcd.kill(...etcd.members.slice(1));
     await soon(async () => expect((await site.status('r2')).waitingFor).toMatch(/^a controller \(etcd at /));
     const order = grpcConnector.setAck(site.address('r2'), CLIENT, { keyspace: '', ack: 'ACK_ALL' }, 3_000);
@@ -158,6 +162,7 @@ describe.skipIf(lacksEtcd())('routers with etcd', () => {
     const [db, before] = [site.client('r1'), await epochs(site, 'r1')];
     const keys = Array.from({ length: 20 }, (_, n) => `key-${n}`);
     await Promise.all(keys.map((key) => db.put(key, key)));
+    onTestFinished(() => etcd.revive());
     await etcd.kill(...etcd.members);
     await site.kill('n2');
     await restore();

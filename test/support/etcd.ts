@@ -72,12 +72,7 @@ export class TestEtcd {
   static async start({ members = 3, secure = false as boolean | TlsFiles } = {}): Promise<TestEtcd> {
     const etcd = new TestEtcd();
     if (secure) etcd.tls = secure === true ? await makeCertificates(etcd.directory, 'etcd') : secure;
-    const taken = new Set<number>();
-    const free = async (): Promise<string> => {
-      const port = await freePort(taken);
-      taken.add(port);
-      return `127.0.0.1:${port}`;
-    };
+    const free = async (): Promise<string> => `127.0.0.1:${await freePort()}`;
     for (let n = 1; n <= members; n += 1) {
       const [address, peerUrl] = [await free(), `http://${await free()}`];
       etcd.members.push({ name: `e${n}`, address, peerUrl, process: null });

@@ -10,7 +10,7 @@ export async function dialsAfterRefusal(
   call: (address: string) => Promise<unknown>,
   ms: number,
 ): Promise<number> {
-  const port = await freePort(new Set());
+  const port = await freePort();
   await expect(call(`127.0.0.1:${port}`)).rejects.toMatchObject({ code: 'UNAVAILABLE' });
   let connections = 0;
   const server = createServer((socket) => {

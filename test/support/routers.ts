@@ -45,7 +45,7 @@ export class Site {
   }
 
   async #common(id: string) {
-    if (!this.#ports.has(id)) this.#ports.set(id, await freePort(new Set(this.#ports.values())));
+    if (!this.#ports.has(id)) this.#ports.set(id, await freePort());
     const write = (line: string) => void this.lines.push({ ...JSON.parse(line), by: id });
     const log = createLog({ process: 'test', level: 'info', destination: { write } });
     return { id, log, listen: this.address(id), dataDirectory: join(this.directory, id) };
@@ -119,6 +119,14 @@ export class Site {
       const controllers = routers.filter(({ controller }) => controller);
       expect(controllers).toHaveLength(1);
       return controllers[0]!.id;
+    });
+  }
+
+  /** Waits until the four partitions are spread over all three nodes: one that was late when the cluster formed leads none at first. */
+  async balanced(router: string): Promise<void> {
+    await soon(async () => {
+      const records = (await this.status(router)).topology!.records.filter(({ established }) => established);
+      expect([records.length, new Set(records.map(({ leader }) => leader?.node)).size]).toEqual([4, 3]);
     });
   }
 

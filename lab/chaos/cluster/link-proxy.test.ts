@@ -30,7 +30,7 @@ class Echo {
     await new Promise<void>((resolve) => this.server.listen(0, '127.0.0.1', resolve));
     const { port } = this.server.address() as { port: number };
     this.proxy = new LinkProxy({ host: '127.0.0.1', port }, this.there, this.back);
-    this.port = await freePort(new Set());
+    this.port = await freePort();
     await this.proxy.listen(this.port);
   }
 
@@ -186,7 +186,7 @@ describe('a proxy', () => {
   it('refuses what its target refuses, and forgets it', async () => {
     echo.stop();
     const proxy = new LinkProxy({ host: '127.0.0.1', port: echo.port }, echo.there, echo.back);
-    const port = await freePort(new Set());
+    const port = await freePort();
     await proxy.listen(port);
     const refused = new Caller(port);
     await eventually('the end', () => (refused.ended && proxy.connections === 0 ? true : null), 5_000);

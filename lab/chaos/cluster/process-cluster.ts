@@ -381,16 +381,16 @@ export class ProcessCluster implements ChaosCluster {
 export async function prepareProcesses(shape: ClusterShape = {}): Promise<ProcessCluster> {
   const { nodes = 3, spares = 0, partitions = 48, replicationFactor = Math.min(3, nodes) } = shape;
   const processes = 1 + nodes + spares;
-  const ports = new Set<number>();
+  const ports: number[] = [];
   const linkPorts = shape.links === true ? Links.portsFor(processes) : 0;
-  while (ports.size < processes + linkPorts) ports.add(await freePort(ports));
+  while (ports.length < processes + linkPorts) ports.push(await freePort());
   const names = [ROUTER, ...Array.from({ length: nodes + spares }, (_, at) => `n${at + 1}`)];
   const { hosts = () => HOST } = shape;
-  const endpoints = names.map((name, at) => ({ name, address: `${hosts(name)}:${[...ports][at]}` }));
+  const endpoints = names.map((name, at) => ({ name, address: `${hosts(name)}:${ports[at]}` }));
   const links =
     linkPorts === 0
       ? null
-      : await Links.open(endpoints, everyWay(endpoints), [...ports].slice(names.length), shape.seed ?? 1);
+      : await Links.open(endpoints, everyWay(endpoints), ports.slice(names.length), shape.seed ?? 1);
   const dialled = (from: string, to: string): string =>
     links?.address(from, to) ?? endpoints.find(({ name }) => name === to)!.address;
   const others = (from: string): string[] =>

@@ -52,11 +52,16 @@ export async function eventually<T>(
   }
 }
 
-/** Finds a port that nobody listens on, besides those `taken`. */
-export async function freePort(taken: ReadonlySet<number>): Promise<number> {
+/** The latest ones: their owners may not listen yet, or be down for a while. */
+const givenPorts = new Set<number>();
+const GIVEN_PORTS_MAX = 8_192;
+
+/** Finds a port that nobody listens on, and that this process has not just been given. */
+export async function freePort(): Promise<number> {
   for (;;) {
     const port = PORT_MIN + Math.floor(Math.random() * (PORT_MAX - PORT_MIN));
-    if (taken.has(port)) continue;
+    if (givenPorts.has(port)) continue;
+    if (givenPorts.add(port).size > GIVEN_PORTS_MAX) givenPorts.delete(givenPorts.values().next().value!);
     const server = createServer();
     const free = await new Promise<boolean>((resolve) => {
       server.once('error', () => resolve(false));

@@ -35,18 +35,10 @@ interface Layout {
   readonly routers: readonly Endpoint[];
   readonly nodes: readonly Endpoint[];
   readonly members: readonly MemberPlace[];
-  /** Resolves with a free port that is none of those above. */
-  port(): Promise<number>;
 }
 
 async function layOut(nodes: number): Promise<Layout> {
-  const taken = new Set<number>();
-  const port = async (): Promise<number> => {
-    const found = await freePort(taken);
-    taken.add(found);
-    return found;
-  };
-  const address = async (): Promise<string> => `${HOST}:${await port()}`;
+  const address = async (): Promise<string> => `${HOST}:${await freePort()}`;
   const some = async (letter: string, count: number): Promise<Endpoint[]> => {
     const endpoints: Endpoint[] = [];
     for (let at = 1; at <= count; at += 1)
@@ -56,7 +48,7 @@ async function layOut(nodes: number): Promise<Layout> {
   const members: MemberPlace[] = [];
   for (const member of await some('e', ZONES.length))
     members.push({ ...member, peerAddress: await address(), doorAddress: await address() });
-  return { routers: await some('r', ROUTERS), nodes: await some('n', nodes), members, port };
+  return { routers: await some('r', ROUTERS), nodes: await some('n', nodes), members };
 }
 
 function authorityOf({ routers, nodes, members }: Layout, directory: string): Promise<Authority> {
@@ -78,7 +70,7 @@ async function connect(
   const opened: { close(): void }[] = [];
   const open = async (endpoints: readonly Endpoint[], dials: readonly Way[]): Promise<Links> => {
     const ports: number[] = [];
-    while (ports.length < dials.length) ports.push(await layout.port());
+    while (ports.length < dials.length) ports.push(await freePort());
     const links = await Links.open(endpoints, dials, ports, seed);
     opened.push(links);
     return links;
