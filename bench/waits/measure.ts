@@ -23,7 +23,7 @@ const TURN_MS = 10;
 const WARM_UP_MS = 1_000;
 const REQUEST_MS = 120_000;
 
-/** Writes records as JSON Lines, in no order of their keys. */
+/** Writes records as JSON Lines, in no order of their keys. Synced, so that the first `up` does not share the disk with them. */
 export function writeRecords(file: string, records: number): Promise<void> {
   const random = createRandom(1);
   const lineOf = (n: number): string => {
@@ -36,7 +36,7 @@ export function writeRecords(file: string, records: number): Promise<void> {
     for (let from = 0; from < records; from += 1_000)
       yield Array.from({ length: Math.min(1_000, records - from) }, (_, at) => lineOf(from + at)).join('');
   }
-  return pipeline(Readable.from(pieces()), createWriteStream(file));
+  return pipeline(Readable.from(pieces()), createWriteStream(file, { flush: true }));
 }
 
 /** What a round is given. */
