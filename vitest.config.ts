@@ -21,6 +21,7 @@ const EXHAUSTIVE = [
 /** And those that wait under fake timers: in a shared process they would catch the timers that run out from earlier files. */
 const ON_VIRTUAL_TIME = [
   'src/client/*/{backlog,discovery,lease,lock,lock-contention}.test.ts',
+  'src/client/engine/{direct,lossy,outcomes,routed}.test.ts',
   'src/common/pulse.test.ts',
   'src/router/shell/inquiries.test.ts',
   'src/wire/dial/frames.test.ts',

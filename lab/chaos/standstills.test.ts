@@ -1,18 +1,19 @@
-import { setTimeout as delay } from 'node:timers/promises';
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { Standstills } from './standstills.ts';
-import { nowUs } from './workload/workbench.ts';
 
-it('notes when this program stood still, and for how long', async () => {
+it('notes when this program stood still, and for how long', () => {
+  let nowMs = 0;
+  vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
+  const clock = vi.spyOn(process.hrtime, 'bigint').mockImplementation(() => BigInt(nowMs) * 1_000_000n);
+  onTestFinished(() => {
+    clock.mockRestore();
+    vi.useRealTimers();
+  });
   const standstills = new Standstills();
-  await delay(50);
-  const from = nowUs();
-  while (nowUs() - from < 200_000);
-  const to = nowUs();
-  await delay(50);
+  for (const tookMs of [10, 24, 210, 10]) {
+    nowMs += tookMs;
+    vi.advanceTimersToNextTimer();
+  }
   standstills.stop();
-  const longest = standstills.windows.reduce((a, b) => (b.to - b.from > a.to - a.from ? b : a));
-  expect(Math.abs(longest.from - from)).toBeLessThan(30_000);
-  expect(longest.to).toBeGreaterThanOrEqual(to);
-  expect(longest.to - to).toBeLessThan(100_000);
+  expect(standstills.windows).toEqual([{ from: 44_000, to: 244_000 }]);
 });

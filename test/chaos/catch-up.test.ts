@@ -2,7 +2,6 @@
  * A node that was cut off and is about 100 MB behind holds what the others hold 10 s after the network is whole again, and the
  * replicas are equal by hash; measured on real processes behind the proxies of their links.
  */
-import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
 import { equalReplicas } from '../../lab/chaos/compare-replicas.ts';
 import { connect } from '../../src/client/index.ts';
@@ -38,10 +37,11 @@ it('is equal to the others within 10 s of a heal, 100 MB behind', { timeout: 300
     const { replicas } = await cluster.status(cluster.node(name));
     return new Map(replicas.map(({ partition, appliedIndex }) => [partition, appliedIndex]));
   };
-  await delay(500);
-  const [ahead, behind] = await Promise.all([appliedOn('n1'), appliedOn(lonely.name)]);
-  const missing = [...ahead].reduce((sum, [partition, index]) => sum + index - behind.get(partition)!, 0);
-  expect(missing).toBeGreaterThanOrEqual(count);
+  const ahead = await eventually('n1 is ahead by all of it', async (not) => {
+    const [applied, behind] = await Promise.all([appliedOn('n1'), appliedOn(lonely.name)]);
+    const missing = [...applied].reduce((sum, [partition, index]) => sum + index - behind.get(partition)!, 0);
+    return missing >= count ? applied : not(`by ${missing} of ${count}`);
+  });
 
   cluster.links!.heal();
   const healed = performance.now();

@@ -6,11 +6,23 @@ import { prepareProcesses } from '../../lab/chaos/cluster/index.ts';
 import type { ChaosSummary } from '../../lab/chaos/summary.ts';
 import { runCommand } from '../support/command.ts';
 
-const TIMEOUT_MS = 90_000;
+const TIMEOUT_MS = 180_000;
 
 it('keeps its promises while certificates are renewed', { timeout: TIMEOUT_MS }, async () => {
   const { status, stdout, stderr } = await runCommand(
-    ['chaos', '--secure', '--faults', 'clients,kill', '--rounds', '4', '--seed', '1', '--json'],
+    [
+      'chaos',
+      '--secure',
+      '--faults',
+      'clients,kill',
+      '--rounds',
+      '4',
+      '--seconds',
+      '120',
+      '--seed',
+      '1',
+      '--json',
+    ],
     { timeoutMs: TIMEOUT_MS },
   );
   expect(status, stderr + stdout).toBe(0);

@@ -18,6 +18,7 @@ import {
   type ProcessCluster,
   prepareCluster,
   startCluster,
+  whenSpread,
 } from '../support/processes.ts';
 
 const PARTITIONS = 12;
@@ -68,18 +69,6 @@ async function expectAll(client: RingkeepClient, value: string): Promise<void> {
   expect(found).toEqual(KEYS.map((key) => `${value} of ${key}`));
 }
 
-/**
- * Waits until leaderships are spread and none is being handed over: one that is on its way while the router dies has no
- * established leader, and waits for the router.
- */
-async function settled(cluster: ProcessCluster): Promise<void> {
-  await eventually('evenly spread leaders', async (missing) => {
-    const topology = await cluster.whenHealthy();
-    const counts = cluster.nodes.map(({ name }) => ledBy(topology, name).length);
-    return Math.max(...counts) - Math.min(...counts) <= 1 ? true : missing(counts.join(', '));
-  });
-}
-
 /** The node that leads most partitions, as the router tells it. */
 async function busiest(cluster: ProcessCluster): Promise<ClusterProcess> {
   const topology = await cluster.topology();
@@ -94,7 +83,8 @@ it(
     const cluster = await startCluster({ partitions: PARTITIONS });
     const before = direct(cluster);
     await writeAll(before, 'first');
-    await settled(cluster);
+    // A leadership that is handed over while the router dies would wait for it.
+    await whenSpread(cluster);
 
     await cluster.router.kill('SIGKILL');
     await writeAll(before, 'second');
@@ -264,6 +254,7 @@ it('a second router with a store of its own is refused by the nodes, ends, and d
     await client.put('before', 1);
     const epochs = (): Promise<number[]> =>
       cluster.status().then(({ topology }) => topology!.records.map(({ epoch }) => epoch));
+    await whenSpread(cluster);
     const before = await epochs();
     const flags = ['--data', join(cluster.directory, 'second'), '--listen', second, '--json'];
     const ended = runCommand(['router', ...flags, '--initial-nodes', '3', '--partitions', `${PARTITIONS}`]);

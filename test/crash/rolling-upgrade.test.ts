@@ -18,6 +18,7 @@ import {
   type ProcessCluster,
   prepareCluster,
   startCluster,
+  whenSpread,
 } from '../support/processes.ts';
 
 const PARTITIONS = 6;
@@ -74,12 +75,7 @@ it('scrubs between versions by interval, and on demand as far as leaders know of
   const older = cluster.node('n1');
   older.surround((launch) => ({ ...launch, args: [...launch.args, '--protocol-max', '1'] }));
   await cluster.start();
-  await cluster.whenHealthy();
-  // On a busy machine it may come last, and is given its part of the leaderships a little later.
-  const topology = await eventually('a leadership of the node from before', async (missing) => {
-    const now = await cluster.whenHealthy();
-    return ledBy(now, older.name).length > 0 ? now : missing('none');
-  });
+  const topology = await whenSpread(cluster);
   const client = connect(cluster.url);
   onTestFinished(() => client.destroy());
   const results = await client.putMany(makeValues(), { ack: 'all', timeoutMs: 60_000 });

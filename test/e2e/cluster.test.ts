@@ -87,9 +87,9 @@ describe('a router with three nodes', () => {
   it('forms a cluster, spreads its leaders, and reads what was written', async () => {
     await writeAll('first');
     await expectAll('first');
-    const now = await status();
-    const leaders = new Set(now.topology?.records.map(({ leader }) => leader?.node));
-    expect([...leaders].sort()).toEqual(['n1', 'n2', 'n3']);
+    const leaders = ({ topology }: StatusReply) =>
+      new Set(topology?.records.map(({ leader }) => leader?.node));
+    const now = await untilStatus('three leaders', (told) => served(told) && leaders(told).size === 3);
     expect(now.topology?.clusterId).toBe(router.clusterId);
     expect(now.replicas).toHaveLength(PARTITIONS);
     const figures = JSON.parse(now.json) as RouterFigures;

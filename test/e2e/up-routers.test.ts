@@ -27,7 +27,10 @@ async function statusOf(up: UpCluster): Promise<ShownStatus> {
 
 /** Kills a router, and resolves when it runs again and a controller lists it. */
 async function restart(up: UpCluster, id: string): Promise<void> {
-  const { pid } = (await statusOf(up)).routers.find((router) => router.id === id)!;
+  const { pid } = await eventually(
+    `${id} to be listed`,
+    async () => (await statusOf(up)).routers.find((router) => router.id === id) ?? null,
+  );
   process.kill(pid!, 'SIGKILL');
   await eventually(`${id} to be back`, async (missing) => {
     const { routers, controller } = await statusOf(up);

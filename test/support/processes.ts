@@ -3,11 +3,14 @@
  * lab/chaos/cluster/process-cluster.ts.
  */
 import { afterAll, afterEach } from 'vitest';
+import { eventually } from '../../lab/chaos/cluster/process.ts';
 import {
   type ClusterShape,
+  ledBy,
   type ProcessCluster,
   prepareProcesses,
 } from '../../lab/chaos/cluster/process-cluster.ts';
+import type { Topology } from '../../src/common/topology.ts';
 
 export { ClusterProcess, eventually, freePort, HEALTHY_MS } from '../../lab/chaos/cluster/process.ts';
 export { ledBy, type ProcessCluster } from '../../lab/chaos/cluster/process-cluster.ts';
@@ -44,4 +47,13 @@ export async function startCluster(shape: ClusterShape = {}): Promise<ProcessClu
   await cluster.start();
   await cluster.whenHealthy();
   return cluster;
+}
+
+/** Waits until leaderships are spread and none is being handed over: a node that was late at the start gets its part seconds later. */
+export function whenSpread(cluster: ProcessCluster): Promise<Topology> {
+  return eventually('evenly spread leaders', async (missing) => {
+    const topology = await cluster.whenHealthy();
+    const counts = cluster.nodes.map(({ name }) => ledBy(topology, name).length);
+    return Math.max(...counts) - Math.min(...counts) <= 1 ? topology : missing(counts.join(', '));
+  });
 }

@@ -12,10 +12,13 @@ import {
   StoreModel,
   topologyOf,
 } from '../../../test/support/doubles/client-network.ts';
+import { useSteadyTime } from '../../../test/support/doubles/virtual-time.ts';
 import { clientFor, endOf, until } from '../../../test/support/fixtures/client-fixtures.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { partitionOf } from '../../common/hash.ts';
 import type { ConnectOptions } from '../api/connect-options.ts';
+
+useSteadyTime();
 
 const PARTITIONS = 8;
 const NODES = ['n1', 'n2', 'n3'];

@@ -10,10 +10,13 @@ import {
   type ScriptedSession,
   StoreModel,
 } from '../../../test/support/doubles/client-network.ts';
+import { useSteadyTime } from '../../../test/support/doubles/virtual-time.ts';
 import { clientFor, endOf, errorOf, until } from '../../../test/support/fixtures/client-fixtures.ts';
 import type { HistoryEvent } from '../../common/history.ts';
 import type { Request } from '../../wire/protocol/messages.ts';
 import type { ConnectOptions } from '../api/connect-options.ts';
+
+useSteadyTime();
 
 /** What the server does with the n-th request; the last step stands for all that follow. */
 type Step =

@@ -1,9 +1,12 @@
 /** Routed mode over the in-memory wire: which router is used, and what happens when it is not there. */
 import { describe, expect, it } from 'vitest';
 import { ScriptedNetwork, ScriptedServer, StoreModel } from '../../../test/support/doubles/client-network.ts';
+import { useSteadyTime } from '../../../test/support/doubles/virtual-time.ts';
 import { clientFor, endOf, errorOf, until } from '../../../test/support/fixtures/client-fixtures.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import type { ConnectOptions } from '../api/connect-options.ts';
+
+useSteadyTime();
 
 function setUp(routers: number, options: Partial<ConnectOptions> = {}) {
   const model = new StoreModel();

@@ -180,7 +180,7 @@ describe.each(TRANSPORTS)('Session by %s', (_transport, version) => {
   });
 
   it('ends a stream that says no hello in time', async () => {
-    const server = await serve(recorder(), { limits: { helloTimeoutMs: 30 } });
+    const server = await serve(recorder(), { limits: { helloTimeoutMs: 1_000 } });
     const { Channel } = await import('../dial/channel.ts');
     const { methods } = await import('../codecs/services.ts');
     const channel = new Channel({

@@ -200,7 +200,7 @@ describe('unary calls', () => {
 
   it('cancel the request when the caller has gone', async () => {
     const { handler, call, server } = await serve(() => undefined);
-    const result = await call(methods.put, { hello: null, request: putRequest(1) }, 100);
+    const result = await call(methods.put, { hello: null, request: putRequest(1) }, 1_000);
     expect('error' in result && result.error.code).toBe(Status.DEADLINE_EXCEEDED);
     await until(() => handler.sessions[0]?.ends === 1, 'the end');
     expect(handler.sessions[0]?.cancels).toEqual([1]);

@@ -18,6 +18,21 @@ export function useVirtualTime(): void {
   });
 }
 
+/** The same, but it passes by itself: a millisecond whenever all has come to rest. So a stall of the process takes no time. */
+export function useSteadyTime(): void {
+  useVirtualTime();
+  beforeEach(() => {
+    let isOn = true;
+    const passing = (async () => {
+      for (await settle(); isOn && vi.isFakeTimers(); await settle()) vi.advanceTimersByTime(1);
+    })();
+    return () => {
+      isOn = false;
+      return passing;
+    };
+  });
+}
+
 /** Lets what is under way come to rest, without any time passing. */
 export async function settle(): Promise<void> {
   for (let turn = 0; turn < TURNS; turn += 1) await new Promise((resolve) => setImmediate(resolve));
