@@ -2,7 +2,7 @@
  * Every port of a router and a node against bytes that make no sense: each connection or call ends with an error, the
  * process lives on under the same pid, and what was stored is untouched.
  */
-import { randomBytes } from 'node:crypto';
+import { createHash } from 'node:crypto';
 import { expect, it } from 'vitest';
 import { connect } from '../../src/client/index.ts';
 import { compiledCodecs } from '../../src/wire/codecs/compiled-codecs.ts';
@@ -24,14 +24,19 @@ const PATHS = Object.values(methods).map(({ path }) => path);
 /** A gRPC status: OK would mean that nonsense was taken for a request. */
 const OK = '0';
 
+/** The same in every run: now and then, random bytes are a well-formed request. */
+function noise(outputLength: number): Buffer {
+  return createHash('shake256', { outputLength }).update('noise').digest();
+}
+
 /** What is sent to a bare port. */
 const TCP: Readonly<Record<string, Uint8Array>> = {
   nothing: Buffer.alloc(0),
-  'random bytes': randomBytes(64 * 1024),
+  'random bytes': noise(64 * 1024),
   'HTTP/1.1': Buffer.from('GET / HTTP/1.1\r\nHost: x\r\n\r\n'),
-  'a TLS hello': Buffer.concat([Buffer.from('160301020001000' + '1fc0303', 'hex'), randomBytes(508)]),
+  'a TLS hello': Buffer.concat([Buffer.from('160301020001000' + '1fc0303', 'hex'), noise(508)]),
   'half a preface': PREFACE.subarray(0, 11),
-  'a preface and random frames': Buffer.concat([PREFACE, SETTINGS, randomBytes(16 * 1024)]),
+  'a preface and random frames': Buffer.concat([PREFACE, SETTINGS, noise(16 * 1024)]),
   'a frame longer than allowed': Buffer.concat([PREFACE, SETTINGS, Buffer.from('ffffff000000000001', 'hex')]),
   'headers that do not decompress': Buffer.concat([
     ...[PREFACE, SETTINGS, Buffer.from('000010010500000001', 'hex'), Buffer.alloc(16, 0xff)],
@@ -58,10 +63,10 @@ const BODIES: Readonly<Record<string, Uint8Array>> = {
   'a message that is cut off': grpcFrame(HELLO.subarray(0, HELLO.length - 3)),
   'a length beyond the body': grpcFrame(HELLO, 0, HELLO.length + 100),
   'a length of 4 GiB': grpcFrame(HELLO, 0, 0xffff_ffff),
-  'a message that says it is compressed': grpcFrame(randomBytes(64), 1),
-  'an unknown flag': grpcFrame(randomBytes(64), 7),
-  'random bytes in a frame': grpcFrame(randomBytes(4_096)),
-  'random bytes': randomBytes(4_096),
+  'a message that says it is compressed': grpcFrame(noise(64), 1),
+  'random bytes under an unknown flag': grpcFrame(noise(64), 7),
+  'random bytes in a frame': grpcFrame(noise(4_096)),
+  'random bytes': noise(4_096),
   'endless varints': grpcFrame(Buffer.alloc(4_096, 0xff)),
   'groups that nest': grpcFrame(Buffer.alloc(64 * 1024, 0x0b)),
 };

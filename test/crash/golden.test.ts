@@ -13,7 +13,12 @@ import { FORMAT_VERSION } from '../../src/node/meta/format.ts';
 import { runCommand } from '../support/command.ts';
 import { Load } from '../support/generators/load.ts';
 import { expectGolden, type Golden, goldenDirectories, unpackGolden } from '../support/golden.ts';
-import { type ClusterProcess, type ProcessCluster, prepareCluster } from '../support/processes.ts';
+import {
+  type ClusterProcess,
+  eventually,
+  type ProcessCluster,
+  prepareCluster,
+} from '../support/processes.ts';
 
 const GOLDEN = goldenDirectories();
 const TIMEOUT_MS = 240_000;
@@ -57,9 +62,14 @@ async function expectNobodyCondemned(cluster: ProcessCluster): Promise<void> {
     for (const event of CONDEMNING) expect(await node.logged(event), `${node.name} ${event}`).toEqual([]);
 }
 
-async function statusOf(cluster: ProcessCluster): Promise<ShownStatus> {
-  const { stdout } = await runCommand(['status', '--json', '--url', cluster.url]);
-  return JSON.parse(stdout) as ShownStatus;
+/** Those of the router and the nodes. A cluster is healthy before all of them have attached to a router that was restarted. */
+function shownProtocols(cluster: ProcessCluster): Promise<unknown[]> {
+  return eventually('all nodes are attached', async (missing) => {
+    const { stdout } = await runCommand(['status', '--json', '--url', cluster.url]);
+    const { protocol, nodes } = JSON.parse(stdout) as ShownStatus;
+    const all = [protocol, ...nodes.map((node) => node.protocol)];
+    return all.includes(null) ? missing(JSON.stringify(all)) : all;
+  });
 }
 
 /** The protocol versions of the last connections of each node to the others. */
@@ -150,8 +160,7 @@ it.each(GOLDEN)(
       if (process.name !== 'n2') continue;
       // Half way: who is through, and who is not.
       expect(new Set(await peerProtocols(cluster))).toEqual(new Set([golden.protocol, PROTOCOL_MAX]));
-      const { protocol, nodes } = await statusOf(cluster);
-      expect([protocol, ...nodes.map((node) => node.protocol)]).toEqual([
+      expect(await shownProtocols(cluster)).toEqual([
         golden.protocol,
         PROTOCOL_MAX,
         PROTOCOL_MAX,
@@ -164,8 +173,7 @@ it.each(GOLDEN)(
     expect(load.breaches).toEqual([]);
     expect([...load.failures, ...load.readFailures]).toEqual([]);
 
-    const { protocol, nodes } = await statusOf(cluster);
-    expect([protocol, ...nodes.map((node) => node.protocol)]).toEqual(Array(4).fill(PROTOCOL_MAX));
+    expect(await shownProtocols(cluster)).toEqual(Array(4).fill(PROTOCOL_MAX));
     expect(await peerProtocols(cluster)).toEqual(Array(6).fill(PROTOCOL_MAX));
     await expectAll(client, golden);
     expect(await once()).toMatchObject({ repeated: true, value: 5, version: first.version });
