@@ -2,7 +2,7 @@
  * The contract of `TopologyStore`, run on the embedded store and on the simulated one; then what is
  * particular to each: durability and damage of the former, unknown outcomes and restores of the latter.
  */
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { promises, readdirSync, readFileSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
 import { open as openFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Level } from 'level';
@@ -11,7 +11,7 @@ import { crc32c } from '../../src/common/crc32c.ts';
 import { type LevelDatabase, openLevel } from '../../src/common/disk/leveldb.ts';
 import { RingkeepError } from '../../src/common/errors.ts';
 import type { StoreEntry } from '../../src/router/controller/state/store-entries.ts';
-import { openEmbeddedTopologyStore } from '../../src/router/store/embedded-topology-store.ts';
+import { isDamage, openEmbeddedTopologyStore } from '../../src/router/store/embedded-topology-store.ts';
 import type { StoreCommit, TopologyStore } from '../../src/router/store/topology-store.ts';
 import {
   type Fate,
@@ -204,6 +204,39 @@ describe('EmbeddedTopologyStore on disk', () => {
     await close(store);
     writeFileSync(join(directory.path, log), contents.fill(0, 40_000, 40_100));
     await failsToOpen('DAMAGED');
+  });
+
+  /** Leaves one entry that only the log has; returns the path of the log. */
+  const writeToLog = async (): Promise<string> => {
+    await close(await open());
+    const store = await open();
+    await cas(store, partition(1, 0));
+    await close(store);
+    return join(directory.path, readdirSync(directory.path).find((name) => name.endsWith('.log'))!);
+  };
+
+  it('does not go on without a log that cannot be opened, and has its rows once it can', async () => {
+    const log = await writeToLog();
+    renameSync(log, `${log}.away`);
+    // A link to itself stops root too, which permissions do not.
+    symlinkSync(log, log);
+    await failsToOpen('INTERNAL');
+    renameSync(`${log}.away`, log);
+    const store = await open();
+    expect((await load(store)).revision).toBe(1);
+    await close(store);
+  });
+
+  it('takes a log that the disk cannot read for damage, and one that has just gone for none', async () => {
+    const log = await writeToLog();
+    const { readFile } = promises;
+    let code = 'EIO';
+    vi.spyOn(promises, 'readFile').mockImplementation((path) =>
+      path === log ? Promise.reject(Object.assign(new Error(code), { code })) : readFile(path),
+    );
+    expect(await open().catch(isDamage)).toBe(true);
+    code = 'ENOENT';
+    await close(await open());
   });
 
   it('refuses a row of a newer format', async () => {

@@ -3,6 +3,7 @@
  * reads go by: the checksum of each block, so that a whole block of another table is not taken for this one's.
  */
 import { crc32c } from '../crc32c.ts';
+import { diskError } from '../disk/node-disk.ts';
 import { BlockReader, checksumOf, decodeFooter, FOOTER_BYTES, type Handle, unpack } from './block.ts';
 import { type OpenFile, StoreDamage, StoreFiles } from './files.ts';
 import {
@@ -94,11 +95,22 @@ export async function checkNamed(files: StoreFiles, entry: TableEntry): Promise<
   return checkTable(file, entry).finally(() => file.close());
 }
 
-/** Checks the MANIFEST and all tables of a LevelDB that is not open, if there is one. Rejects with StoreDamage. */
+/**
+ * Checks the MANIFEST and all tables of a LevelDB that is not open, if there is one, and that its logs can be read: LevelDB
+ * takes a log that it cannot open or read for an empty one, and deletes it (db/db_impl.cc, RecoverLogFile). Rejects with a
+ * DiskError, StoreDamage included.
+ */
 export async function checkDatabase(directory: string): Promise<void> {
   const files = new StoreFiles(directory);
   if (!files.hasDatabase()) return;
   const number = decodeCurrent(await files.read(CURRENT_NAME));
-  for (const table of readOn(emptyList(number), await files.read(manifestName(number))).tables)
-    await checkNamed(files, table);
+  const { tables, log } = readOn(emptyList(number), await files.read(manifestName(number)));
+  for (const table of tables) await checkNamed(files, table);
+  const logs = files.list().filter((name) => /^\d+\.log$/.test(name) && Number.parseInt(name, 10) >= log);
+  for (const name of logs) await files.read(name).catch(unlessGone);
+}
+
+/** A log that has gone since it was listed was flushed by a process that has the database open; its lock will say so. */
+function unlessGone(error: unknown): void {
+  if (!(error instanceof StoreDamage) || diskError(error.cause).code !== 'ENOENT') throw error;
 }

@@ -134,10 +134,12 @@ export async function openEmbeddedTopologyStore(
 ): Promise<EmbeddedTopologyStore> {
   let opened: Pick<Rows, 'close'> | null = null;
   try {
-    // LevelDB may end the process where it reads a damaged table.
+    // LevelDB may end the process where it reads a damaged table, and drops a log that it cannot read.
     await checkDatabase(directory);
     const level = await openLevel(directory, SIZES);
     opened = level;
+    // Its snapshot ends before the first write. One that is older than a write could bring old rows back
+    // (docs/internals/leveldb.md).
     const rows = await level.iterator().all();
     const database = await durableRows(level, directory);
     opened = database;
