@@ -39,7 +39,8 @@ export const ERROR_CODES = {
   IDEMPOTENCY_CONFLICT: 'Another write of this key, or hash tag, has used the same idempotency key.',
   TOO_OLD:
     'The log does not reach back to what a watch is to begin with; read the state, and watch from there.',
-  VIEW_GONE: 'The read view is not there any more: it was not used for a while, or its node has stopped.',
+  VIEW_GONE:
+    'The read view has ended: it was idle for a minute, its node stopped, or open views retained too much old data.',
   CANCELLED: 'The caller cancelled the request.',
   CLOSED: 'The client is closed.',
   UNAVAILABLE: 'The other side cannot be reached.',

@@ -89,6 +89,13 @@ export const SCAN_ROWS_MAX = 16_384;
 /** Read views that a node keeps open, and for how long one is kept that nobody uses, ms: the store cannot give back what they show. */
 export const READ_VIEWS_MAX = 256;
 export const READ_VIEW_IDLE_MS = 60_000;
+/** Memory that a node's read views, scrubs and snapshots may retain together. One view retains one to three memtables. */
+export const VIEW_MEMORY_BYTES_MAX = 192 * 1024 * 1024;
+/**
+ * Disk space that they may retain together. A larger store allows its own size instead, so that a partition of any size
+ * can be scrubbed or moved under load. Neither may exceed the free space beyond `DISK_RESERVE_BYTES`.
+ */
+export const VIEW_DISK_BYTES = 1024 * 1024 * 1024;
 /**
  * Watches that wait at one node, half of what a router may have open there; more are answered at once, and ask again. Those that read the log at
  * a time; and how long one may wait for news, ms.

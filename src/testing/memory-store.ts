@@ -7,6 +7,7 @@ import {
   BatchTimes,
   closedError,
   type LevelStoreFigures,
+  NO_VIEWS,
   type NodeStore,
   type Page,
   type PageRange,
@@ -39,7 +40,7 @@ function pageOf(all: Rows, range: PageRange): Page {
 }
 
 export class MemoryStore implements NodeStore {
-  readonly checked = { tables: 0, ms: 0, mended: [], lost: [] };
+  readonly checked = { tables: 0, ms: 0, mended: [], lost: [], repair: null };
   readonly #clearing = new Set<RowRange>();
   readonly #sorted: Rows;
   /** Put in order only when that is needed, which at a follower is seldom. */
@@ -89,6 +90,7 @@ export class MemoryStore implements NodeStore {
       const rows = this.#rows.clone();
       let isOpen = true;
       return {
+        isRevoked: false,
         read: (range, read) => this.#answer(read, () => pageOf(rows, range), isOpen),
         close: () => {
           isOpen = false;
@@ -136,7 +138,7 @@ export class MemoryStore implements NodeStore {
 
   stats(): LevelStoreFigures {
     const tables = { level0Files: 0, tableBytes: 0, deepestBytes: 0, tableBytesWritten: 0 };
-    return { ...tables, ...this.#batches.figures, queuedBytes: 0 };
+    return { ...tables, ...this.#batches.figures, ...NO_VIEWS, queuedBytes: 0 };
   }
 
   get #rows(): Rows {

@@ -24,7 +24,7 @@ const PAGE = { rowsMax: BATCH_OPERATIONS_MAX, bytesMax: 4 * MESSAGE_BYTES_TARGET
 function read({ runner, leadership }: Led, range: PageRange): Promise<Page> {
   return new Promise((resolve, reject) => {
     runner.run(() =>
-      leadership.replica.machine.openView(false, (failure, _mark, view) => {
+      leadership.replica.machine.openView('page', (failure, _mark, view) => {
         if (view === undefined) return reject(failure);
         view.read(range, (error, page) => {
           view.close();

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { formatBytes } from '../../common/format.ts';
 import { storageFigures } from '../../node/store/storage-figures.ts';
+import { NO_VIEWS } from '../../node/store/views.ts';
 import type { ReplicaReport, StatusReply } from '../../wire/protocol/messages.ts';
 import { routersIn } from './shown-routers.ts';
 import { protocolText, showStatus, statusText, storageCells, storageIn } from './status.ts';
@@ -17,6 +18,7 @@ function report(partition: number, replica: string, commitIndex: number): Replic
 const STORAGE = storageFigures(2_000_000, 3_000_000, {
   ...{ level0Files: 3, tableBytes: 1_250, deepestBytes: 1_000, tableBytesWritten: 5_000_000 },
   ...{ batches: 9, batchBytes: 1_100, slowBatches: 2, slowBatchMs: 1_234, longestBatchMs: 1_100 },
+  ...NO_VIEWS,
 });
 
 const REPLY: StatusReply = {

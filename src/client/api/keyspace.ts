@@ -397,7 +397,8 @@ export class Keyspace<T = unknown> {
 
   /**
    * Opens a read view: all keys with the hash tag of `key` as they are now, linearizably, for as long as it is read. Close it: its node keeps what it
-   * shows, and a bounded number of views (OVERLOADED). It outlives a change of the leader; when its node stops, reads reject with VIEW_GONE.
+   * shows, and a bounded number of views (OVERLOADED). It outlives a change of the leader. Reads reject with VIEW_GONE after its node has stopped, or
+   * has ended the view because open views retained too much old data.
    *
    * @example
    * const view = await db.view('{cart:7}');

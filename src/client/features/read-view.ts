@@ -16,8 +16,8 @@ import { entryOf, readPage, type ScannedEntry, type ScanOptions, scanned, scanQu
 const NOTHING: Range = { from: Uint8Array.of(0), to: Uint8Array.of(0), prefix: NO_BYTES };
 
 /**
- * All keys of a keyspace that have one hash tag, as they were when it was opened. Made by `keyspace.view(key)`. Ends with `close`; also
- * when its node stops: then reads reject with VIEW_GONE.
+ * All keys of a keyspace that have one hash tag, as they were when it was opened. Made by `keyspace.view(key)`. Ends with `close`. It also
+ * ends when its node stops, or when that node's views retain too much old data. Reads then reject with VIEW_GONE.
  */
 export class ReadView<T = unknown> {
   readonly #context: KeyspaceContext;

@@ -6,7 +6,8 @@
  * Errors carry a `DiskError.code`; nothing is retried here.
  */
 
-export type DiskErrorCode = 'ENOENT' | 'EEXIST' | 'ENOSPC' | 'EIO' | 'ELOCKED' | 'EOTHER';
+/** `ESTALE` is the error of a read from a view that the store has revoked. */
+export type DiskErrorCode = 'ENOENT' | 'EEXIST' | 'ENOSPC' | 'EIO' | 'ELOCKED' | 'ESTALE' | 'EOTHER';
 
 /** A failed disk call. */
 export class DiskError extends Error {

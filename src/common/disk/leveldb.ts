@@ -65,7 +65,7 @@ export async function openLevel(directory: string, options: LevelOptions): Promi
 }
 
 /** Reads how full the levels are. Cheap; takes LevelDB's mutex for a moment. */
-export function readFigures(database: LevelDatabase): LevelFigures {
+export function readFigures(database: Pick<LevelDatabase, 'getProperty'>): LevelFigures {
   return parseStats(database.getProperty('leveldb.stats'));
 }
 

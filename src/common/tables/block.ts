@@ -131,7 +131,15 @@ export function encodeTable(blocks: readonly { readonly stored: Buffer; readonly
   return Buffer.concat([...blocks.map(({ stored }) => stored), filters, index, footer]);
 }
 
-function encodeBlock(pairs: readonly (readonly [Buffer, Buffer])[]): Buffer {
+/** Returns a row key with its tag. */
+export function taggedKey(key: Uint8Array, sequence: number, isDeletion: boolean): Buffer {
+  const tagged = Buffer.concat([key], key.length + TAG_BYTES);
+  tagged.writeBigUInt64LE((BigInt(sequence) << 8n) | (isDeletion ? 0n : 1n), key.length);
+  return tagged;
+}
+
+/** Returns an uncompressed stored block of keys and values, with a restart at every entry. */
+export function encodeBlock(pairs: readonly (readonly [Buffer, Buffer])[]): Buffer {
   const entries = pairs.map(([key, value]) =>
     Buffer.concat([varints(0, key.length, value.length), key, value]),
   );

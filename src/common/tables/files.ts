@@ -8,6 +8,8 @@ import { promisify } from 'node:util';
 import { DiskError } from '../disk/disk.ts';
 import { diskError, mapped } from '../disk/node-disk.ts';
 
+const PIECE_BYTES = 1024 * 1024;
+
 /** A file of the store is not what was written. */
 export class StoreDamage extends DiskError {
   /** Its name; empty: not known. */
@@ -120,6 +122,18 @@ export class StoreFiles {
     return fs.promises.readFile(join(this.directory, name)).catch((error: unknown) => {
       throw readError(name, error);
     });
+  }
+
+  /** Reads a file piece by piece, up to offset `end` at most. For files that may be too large to read at once. */
+  async *pieces(name: string, end = Number.POSITIVE_INFINITY): AsyncGenerator<Buffer> {
+    const file = this.open(name);
+    try {
+      const size = Math.min(end, file.stat().size);
+      for (let at = 0; at < size; at += PIECE_BYTES)
+        yield await file.read(Buffer.allocUnsafe(Math.min(PIECE_BYTES, size - at)), at);
+    } finally {
+      file.close();
+    }
   }
 
   /** Gives a file a second name; false: it is gone, the name is taken, or the file system has no hard links. */

@@ -4,6 +4,7 @@ export {
   checksumOf,
   compareTagged,
   decodeFooter,
+  encodeBlock,
   encodeTable,
   FOOTER_BYTES,
   firstNotBefore,
@@ -11,6 +12,7 @@ export {
   masked,
   TAG_BYTES,
   TRAILER_BYTES,
+  taggedKey,
   unpack,
   Varints,
 } from './block.ts';

@@ -1,6 +1,6 @@
 /**
  * The two lists of a store's tables, as bytes: LevelDB's MANIFEST (doc/log_format.md, db/version_edit.cc), and our own, CHECKED,
- * of the last tables that were found whole. No I/O.
+ * of the last tables that were found whole.
  *
  *   MANIFEST   frames of 32 KiB, of fragments: u32 masked CRC32C of type and bytes | u16 length | u8 type | bytes
  *              a record, of one fragment or several, is an edit: fields behind varint tags
@@ -9,7 +9,7 @@
 import { Packr } from 'msgpackr';
 import { crc32c } from '../crc32c.ts';
 import { masked, Varints, varints } from './block.ts';
-import { StoreDamage } from './files.ts';
+import { StoreDamage, type StoreFiles } from './files.ts';
 
 export const CHECKED_NAME = 'CHECKED';
 export const CURRENT_NAME = 'CURRENT';
@@ -45,6 +45,11 @@ export interface TableList {
 export interface Checked extends TableList {
   /** A table was found damaged while the store was open: nothing that LevelDB has made since this list counts. */
   readonly met?: { readonly file: string; readonly problem: string };
+  /**
+   * Set by builds that take no LevelDB snapshot: every key's newest version is in the first table that a get searches.
+   * It vouches only for the MANIFEST that this list names. Earlier builds drop the field or begin another MANIFEST.
+   */
+  readonly ordered?: true;
   /** Where rows were cut out, as long as the replicas may not know it. */
   readonly lost: readonly { readonly from: Uint8Array; readonly to: Uint8Array }[];
 }
@@ -86,6 +91,21 @@ export function emptyList(manifest: number): TableList {
   return { manifest, end: 0, log: 0, sequence: -1, flushing: 0, flushed: 0, tables: [] };
 }
 
+/** Returns the highest file number among the names in a store's directory and in its list. */
+export function highestNumber(names: Iterable<string>, { log, manifest, tables }: TableList): number {
+  const numbers = [...names].map((name) => Number(/\d+/.exec(name)?.[0] ?? 0));
+  return [...numbers, ...tables.map(({ number }) => number)].reduce(
+    (a, b) => Math.max(a, b),
+    Math.max(log, manifest),
+  );
+}
+
+/** Writes a new MANIFEST for a list, and makes it the current one, durably. LevelDB must be closed. */
+export async function installManifest(files: StoreFiles, list: TableList): Promise<void> {
+  await files.replace(manifestName(list.manifest), encodeManifest(list));
+  await files.replace(CURRENT_NAME, Buffer.from(`${manifestName(list.manifest)}\n`));
+}
+
 /** Returns a list with the records in `bytes`, which follow its end; the last one may be unfinished. Throws StoreDamage. */
 export function readOn(list: TableList, bytes: Buffer): TableList {
   const state = { ...list, tables: new Map(list.tables.map((table) => [table.number, table])) };
@@ -109,6 +129,19 @@ export function readOn(list: TableList, bytes: Buffer): TableList {
     at = end;
   }
   return { ...state, tables: [...state.tables.values()] };
+}
+
+/** Reads a whole MANIFEST. It grows for as long as LevelDB is open, so it can exceed what fits into a buffer. Rejects with StoreDamage. */
+export async function readManifest(files: StoreFiles, number: number): Promise<TableList> {
+  let list = emptyList(number);
+  let unread: Buffer = Buffer.alloc(0);
+  for await (const piece of files.pieces(manifestName(number))) {
+    const bytes = Buffer.concat([unread, piece]);
+    const { end } = list;
+    list = readOn(list, bytes);
+    unread = bytes.subarray(list.end - end);
+  }
+  return list;
 }
 
 function applyEdit(
@@ -149,7 +182,7 @@ function applyEdit(
 }
 
 /** Returns a MANIFEST that says what a list does. Its own number is the highest of all files. */
-export function encodeManifest({ manifest, log, sequence, tables }: TableList): Buffer {
+function encodeManifest({ manifest, log, sequence, tables }: TableList): Buffer {
   const counted = (bytes: Buffer): Buffer[] => [varints(bytes.length), bytes];
   const edit = Buffer.concat([
     varints(TAG.log, log, TAG.nextFile, manifest + 1, TAG.sequence, sequence),

@@ -6,15 +6,7 @@ import { crc32c } from '../crc32c.ts';
 import { diskError } from '../disk/node-disk.ts';
 import { BlockReader, checksumOf, decodeFooter, FOOTER_BYTES, type Handle, unpack } from './block.ts';
 import { type OpenFile, StoreDamage, StoreFiles } from './files.ts';
-import {
-  CURRENT_NAME,
-  decodeCurrent,
-  emptyList,
-  manifestName,
-  readOn,
-  type TableEntry,
-  tableName,
-} from './manifest.ts';
+import { CURRENT_NAME, decodeCurrent, readManifest, type TableEntry, tableName } from './manifest.ts';
 
 /** Read at a time: a fraction of a millisecond of the event loop. */
 const WINDOW_BYTES = 1024 * 1024;
@@ -104,7 +96,7 @@ export async function checkDatabase(directory: string): Promise<void> {
   const files = new StoreFiles(directory);
   if (!files.hasDatabase()) return;
   const number = decodeCurrent(await files.read(CURRENT_NAME));
-  const { tables, log } = readOn(emptyList(number), await files.read(manifestName(number)));
+  const { tables, log } = await readManifest(files, number);
   for (const table of tables) await checkNamed(files, table);
   const logs = files.list().filter((name) => /^\d+\.log$/.test(name) && Number.parseInt(name, 10) >= log);
   for (const name of logs) await files.read(name).catch(unlessGone);

@@ -249,7 +249,7 @@ export class CoreRunner {
       case 'get':
         return store.get(effect.key, (error, value) => this.run(() => effect.done(error, value)));
       case 'openView':
-        return store.openView((error, view) => this.run(() => effect.done(error, view)));
+        return store.openView((error, view) => this.run(() => effect.done(error, view)), effect.scope);
       case 'readView':
         return effect.view.read(effect, (error, result) => this.run(() => effect.done(error, result)));
       case 'closeView':

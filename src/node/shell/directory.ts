@@ -15,6 +15,7 @@ import {
   makeDataDirectory,
   NodeDisk,
 } from '../../common/disk/node-disk.ts';
+import { DISK_RESERVE_BYTES } from '../../common/limits.ts';
 import type { Log } from '../../common/log.ts';
 import { orDamage, removeStore, StoreDamage } from '../../common/tables/index.ts';
 import type { Topology } from '../../common/topology.ts';
@@ -75,7 +76,7 @@ export class NodeDirectory {
 
   /** Opens all but the WAL. A store that is `hopeless`, or cannot be opened, is set aside for an empty one. */
   async open(hopeless: StoreDamage | null, owner: StoreOwner): Promise<void> {
-    const { dataDirectory, id, tableCheckIntervalMs } = this.#options;
+    const { dataDirectory, id, tableCheckIntervalMs, diskReserveBytes = DISK_RESERVE_BYTES } = this.#options;
     const memory = this.#options.surroundings?.memory;
     if (memory === undefined) {
       makeDataDirectory(dataDirectory);
@@ -104,6 +105,8 @@ export class NodeDirectory {
         disk,
         path: STORE,
         mends: true,
+        spareDiskBytes: () => disk.freeBytesSync() - diskReserveBytes,
+        onVersionCheck: (bytes) => this.#log.info('version_check_started', { bytes }),
         ...owner,
         ...turns,
       });
@@ -112,6 +115,19 @@ export class NodeDirectory {
     this.mended = store instanceof StoreDamage ? [this.#putAside(store)] : store.checked.mended;
     this.store = store instanceof StoreDamage ? await openStore() : store;
     this.#setAside = disk.listSync('').filter((name) => name.startsWith(SET_ASIDE));
+    this.#logVersionRepair();
+  }
+
+  #logVersionRepair(): void {
+    const { repair } = this.store.checked;
+    if (repair === null) return;
+    this.#log[repair.staleKeys > 0 ? 'warn' : 'info']('version_check_finished', {
+      keys: repair.keys,
+      stale_keys: repair.staleKeys,
+      split_keys: repair.splitKeys,
+      ms: Math.round(repair.ms),
+      advice: 'run `ringkeep scrub` when all nodes are upgraded',
+    });
   }
 
   #putAside({ file, problem }: StoreDamage): Mended {

@@ -17,7 +17,10 @@ const FIGURES: NodeFigures = {
   ...{ diskFull: false, controllerAttached: true, expiryLatenessMs: 1_500, scrubbedBytes: 123 },
   ...{ sentBytes: 70, receivedBytes: 5, sentLogBytes: 8, receivedLogBytes: 9 },
 };
-const TABLES = { level0Files: 3, tableBytes: 1_200, deepestBytes: 1_000, tableBytesWritten: 2_500 };
+const TABLES = {
+  ...{ level0Files: 3, tableBytes: 1_200, deepestBytes: 1_000, tableBytesWritten: 2_500 },
+  ...{ views: 2, oldestViewMs: 4_500, viewMemoryBytes: 30, viewDiskBytes: 700, revokedViews: 1 },
+};
 
 function metricIn(text: string, name: string): string | undefined {
   return new RegExp(`^ringkeep_node_${name}\\{[^}]*\\} (\\S+)$`, 'm').exec(text)?.[1];
@@ -70,6 +73,8 @@ describe('the metrics of a node', () => {
       ...{ batches_total: '1', batch_bytes_total: '100', slow_batches_total: '1' },
       ...{ slow_batch_seconds_total: '1.5', table_bytes: '1200', level0_files: '3' },
       ...{ write_amplification: '4', space_amplification: '1.2' },
+      ...{ views: '2', oldest_view_age_seconds: '4.5', views_revoked_total: '1' },
+      ...{ view_memory_bytes: '30', view_disk_bytes: '700' },
     };
     expect(Object.fromEntries(Object.keys(expected).map((name) => [name, metricIn(text, name)]))).toEqual(
       expected,

@@ -69,6 +69,11 @@ const OF_STORAGE: Table<StorageFigures> = {
   level0_files: ['level0Files', 'Files in level 0: 8 slow writes, 12 stop them.'],
   write_amplification: ['writeAmplification', 'Bytes written to the WAL and to tables per byte of clients.'],
   space_amplification: ['spaceAmplification', 'Bytes in all tables per byte in those of the deepest level.'],
+  views: ['views', 'Open read views, scrubs and outgoing snapshots.'],
+  oldest_view_age_seconds: ['oldestViewMs', 'Age of the oldest open view; 0 without views.'],
+  view_memory_bytes: ['viewMemoryBytes', 'Memory that is retained only for open views.'],
+  view_disk_bytes: ['viewDiskBytes', 'Bytes of replaced tables that are retained only for open views.'],
+  views_revoked_total: ['revokedViews', 'Views that were ended because views retained too much.'],
 };
 
 function exposeAll<Figures>(registry: Registry, table: Table<Figures>, read: () => Figures): void {

@@ -13,30 +13,34 @@ import {
   TABLE_META,
   TABLE_VALUES,
 } from '../core/index.ts';
-import type { Page, Store, StoreView } from '../store/index.ts';
+import type { Page, RowRange, Store, StoreView } from '../store/index.ts';
 
 const CHUNK_BYTES = 256 * 1024;
 
-function openView(store: Store): Promise<StoreView> {
+function openView(store: Store, range: RowRange): Promise<StoreView> {
   return new Promise((resolve, reject) => {
-    store.openView((error, view) => (error !== null || view === undefined ? reject(error) : resolve(view)));
+    store.openView((error, view) => (error !== null || view === undefined ? reject(error) : resolve(view)), {
+      range,
+      owner: 'client',
+    });
   });
 }
 
 function readRows(view: StoreView, from: Uint8Array, to: Uint8Array): Promise<Page> {
   return new Promise((resolve, reject) => {
     view.read({ from, to, bytesMax: CHUNK_BYTES }, (error, page) => {
-      if (error !== null || page === undefined) reject(error);
+      if (view.isRevoked && error !== null) reject(new RingkeepError('VIEW_GONE', error.message));
+      else if (error !== null || page === undefined) reject(error);
       else resolve(page);
     });
   });
 }
 
-/** SHA-256 over the value rows in key order. Rejects with NOT_READY before anything was applied, DAMAGED for bad rows. */
+/** SHA-256 over the value rows in key order. Rejects with NOT_READY before anything was applied, DAMAGED for bad rows, and VIEW_GONE. */
 export async function hashPartition(store: Store, replica: Replica): Promise<HashReply> {
   const { partition, meta } = replica;
   const { generation } = replica.machine;
-  const view = await openView(store);
+  const view = await openView(store, storeRange(partition, generation));
   try {
     const mark = storeKey(partition, generation, TABLE_META, NO_BYTES);
     const { rows } = await readRows(view, mark, Buffer.concat([mark, Buffer.of(0)]));

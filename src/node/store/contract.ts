@@ -8,9 +8,10 @@
  * the last finished `sync`.
  * INVARIANT: after a failed write every later one fails too, until the store is opened again.
  * INVARIANT: a read that needs damaged bytes fails with EIO; it never shows another row, an earlier one, or none.
+ * INVARIANT: a page shows, for every key, what `get` would have returned when its view was opened.
  */
 import { compareAt } from '../../common/bytes.ts';
-import type { Callback } from '../../common/disk/disk.ts';
+import { type Callback, DiskError } from '../../common/disk/disk.ts';
 import { assert } from '../../common/errors.ts';
 
 /** One write of a batch: `value` null deletes. */
@@ -34,6 +35,11 @@ export interface RowRange {
 /** Tells whether two ranges have a key in common. */
 export function overlap(one: RowRange, other: RowRange): boolean {
   return Buffer.compare(one.from, other.to) < 0 && Buffer.compare(other.from, one.to) < 0;
+}
+
+/** Tells whether `inner` lies within `outer`. */
+export function contains(outer: RowRange, inner: RowRange): boolean {
+  return Buffer.compare(outer.from, inner.from) <= 0 && Buffer.compare(inner.to, outer.to) <= 0;
 }
 
 /** Asserts that a batch keeps out of a range that is being cleared. */
@@ -66,8 +72,24 @@ export interface Page {
 
 /** An immutable view of the store as it was after all earlier calls of `write`. */
 export interface StoreView {
+  /** True once the store has ended the view to free memory or disk space. Reads that start later fail with ESTALE. */
+  readonly isRevoked: boolean;
   read(range: PageRange, done: Callback<Page>): void;
   close(): void;
+}
+
+/**
+ * Describes a view that may stay open for a long time. The store keeps only `range` readable for it, and revokes it if
+ * such views together retain too much. It revokes the views of clients before those of scrubs and snapshots.
+ */
+export interface ViewScope {
+  readonly range: RowRange;
+  readonly owner: 'client' | 'maintenance';
+}
+
+/** Returns the error of a read from a revoked view. */
+export function revokedError(): DiskError {
+  return new DiskError('ESTALE', 'the view was revoked because open views retained too much old data');
 }
 
 export interface Store {
@@ -78,8 +100,11 @@ export interface Store {
   /** Blocking read for start-up. */
   getSync(key: Uint8Array): Uint8Array | undefined;
   getMany(keys: readonly Uint8Array[], done: Callback<(Uint8Array | undefined)[]>): void;
-  /** Opens a view ordered after every earlier `write` call, finished or not. */
-  openView(done: Callback<StoreView>): void;
+  /**
+   * Opens a view ordered after every earlier `write` call, finished or not. A view without a `scope` covers all rows
+   * and is never revoked, so the caller must read it at once and close it.
+   */
+  openView(done: Callback<StoreView>, scope?: ViewScope): void;
   /**
    * Deletes rows with `from <= key < to` in the background, throttled; not atomic. Nothing writes there
    * meanwhile.

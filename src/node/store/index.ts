@@ -11,3 +11,4 @@ export {
 export type { LevelStoreOptions } from './options.ts';
 export { closedError } from './range-removal.ts';
 export { type StorageFigures, storageFigures } from './storage-figures.ts';
+export { NO_VIEWS } from './views.ts';

@@ -14,10 +14,11 @@ import {
   decodeCurrent,
   emptyList,
   encodeChecked,
-  encodeManifest,
+  highestNumber,
+  installManifest,
   manifestName,
   orDamage,
-  readOn,
+  readManifest,
   StoreDamage,
   type StoreFiles,
   type TableEntry,
@@ -47,6 +48,8 @@ export interface Inspected {
   readonly mended: readonly Mended[];
   /** By this start, and by earlier ones that did not get as far as telling the replicas. */
   readonly lost: readonly RowRange[];
+  /** False if a build that takes LevelDB snapshots may have written tables: see version-order.ts. */
+  readonly isOrdered: boolean;
 }
 
 class Inspection {
@@ -68,9 +71,10 @@ class Inspection {
     const theirs = await this.#levelList(own);
     let list = await this.#choose(own, theirs);
     let lost = own?.lost ?? [];
+    const isOrdered = own?.ordered === true && own.manifest === list.manifest;
     if (this.#mended.length + this.#damaged.size > 0) ({ list, lost } = await this.#mend(list, lost));
     await this.#files.remove([...this.#names].filter((name) => name.endsWith('.kept')));
-    return { list, parts: this.#parts, mended: this.#mended, lost };
+    return { list, parts: this.#parts, mended: this.#mended, lost, isOrdered };
   }
 
   #note(damage: StoreDamage, action: string, lost: readonly RowRange[] = []): null {
@@ -110,7 +114,7 @@ class Inspection {
       number = only;
     }
     if (number instanceof StoreDamage) throw number;
-    const list = readOn(emptyList(number), await this.#files.read(manifestName(number)));
+    const list = await readManifest(this.#files, number);
     const isBehind =
       own !== null && ((number - own.manifest || list.end - own.end) < 0 || list.log < own.log);
     if (list.sequence < 0 || isBehind)
@@ -175,11 +179,7 @@ class Inspection {
 
   /** Writes what is left of damaged tables under new numbers, then both lists. Until CHECKED is replaced, nothing has changed. */
   async #mend(old: TableList, lostBefore: readonly RowRange[]): Promise<Pick<Inspected, 'list' | 'lost'>> {
-    const numbers = [...this.#names].map((name) => Number(/\d+/.exec(name)?.[0] ?? 0));
-    let highest = [...numbers, ...this.#damaged.keys()].reduce(
-      (a, b) => Math.max(a, b),
-      Math.max(old.log, old.manifest),
-    );
+    let highest = Math.max(highestNumber(this.#names, old), ...this.#damaged.keys());
     if (this.#damaged.size > 0)
       await this.#files.remove([...this.#names].filter((name) => name.endsWith('.damaged')));
     const tables: TableEntry[] = [];
@@ -197,8 +197,7 @@ class Inspection {
     const list = { ...emptyList(highest + 1), log: old.log, sequence: old.sequence, tables };
     const lost = [...lostBefore, ...this.#mended.flatMap((mended) => mended.lost)];
     await this.#files.replace(CHECKED_NAME, encodeChecked({ ...list, lost }));
-    await this.#files.replace(manifestName(list.manifest), encodeManifest(list));
-    await this.#files.replace(CURRENT_NAME, Buffer.from(`${manifestName(list.manifest)}\n`));
+    await installManifest(this.#files, list);
     return { list, lost };
   }
 

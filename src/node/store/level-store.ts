@@ -9,6 +9,8 @@
  * not do, even with a trusted log: it fsyncs the current log file, never one that was switched away from
  * before. On macOS LevelDB's fsync ends in the drive's cache; the WAL's own, before its head goes, empties that.
  * INVARIANT: after the first failed write no later one is tried, so that no gap can arise. Reads go on.
+ * INVARIANT: LevelDB never has an open snapshot, because its compactions can then put an old version of a key above a
+ * newer one (version-order.ts). Its gets and iterators take snapshots too, so `WriteOnlyLevel` leaves them out.
  */
 import { performance } from 'node:perf_hooks';
 import { type Callback, DiskError } from '../../common/disk/disk.ts';
@@ -25,17 +27,25 @@ import { SLOW_BATCH_MS } from '../../common/limits.ts';
 import { manifestName, StoreDamage, StoreFiles } from '../../common/tables/index.ts';
 import {
   assertOutside,
+  contains,
   type Page,
   type PageRange,
   type RowRange,
+  revokedError,
   type Store,
   type StoreView,
   type StoreWrite,
+  type ViewScope,
 } from './contract.ts';
 import { type Inspected, inspect } from './inspection.ts';
 import { LEVEL_STORE_DEFAULTS, type LevelStoreOptions } from './options.ts';
 import { closedError, RangeRemoval } from './range-removal.ts';
 import { StoreReader } from './reader.ts';
+import { repairVersionOrder, type VersionRepair } from './version-order.ts';
+import type { View, ViewFigures } from './views.ts';
+
+/** The calls of LevelDB that take no snapshot. */
+type WriteOnlyLevel = Pick<LevelDatabase, 'batch' | 'close' | 'compactRange' | 'getProperty' | 'location'>;
 
 /**
  * How long the store took for batches, from the call of LevelDB to its answer. LevelDB makes a writer wait 1 ms at 8 files in
@@ -69,7 +79,7 @@ export class BatchTimes {
 }
 
 /** How loaded the store is, for shedding load before LevelDB stalls every writer, and what its batches took. */
-export interface LevelStoreFigures extends LevelFigures, BatchFigures {
+export interface LevelStoreFigures extends LevelFigures, BatchFigures, ViewFigures {
   /** Bytes of batches that wait or are being written. */
   readonly queuedBytes: number;
 }
@@ -105,7 +115,7 @@ const openDirectories = new Set<string>();
  * Opens or creates the store in `directory`; the process must hold the lock of the data directory already.
  * What it then holds is a prefix of all batches ever written that includes everything before the last
  * finished `sync` or `close`, also after SIGKILL: what only LevelDB's log holds is dropped. Checks every
- * block of every table. Rejects with a DiskError: ELOCKED, EIO when damaged, ENOSPC, EOTHER.
+ * block of every table, and repairs the order of versions that an earlier build left. Rejects with a DiskError: ELOCKED, EIO when damaged, ENOSPC, EOTHER.
  */
 export async function openLevelStore(
   directory: string,
@@ -115,13 +125,15 @@ export async function openLevelStore(
   if (openDirectories.has(directory)) throw new DiskError('ELOCKED', `${directory} is open already`);
   openDirectories.add(directory);
   let reader: StoreReader | undefined;
-  let database: LevelDatabase | undefined;
+  let database: WriteOnlyLevel | undefined;
   try {
     const files = new StoreFiles(directory);
     const start = performance.now();
-    const inspected = await inspect(files, settings.mends === true);
-    const { list, mended, lost } = inspected;
-    const checked = { tables: list.tables.length, ms: performance.now() - start, mended, lost };
+    const found = await inspect(files, settings.mends === true);
+    const { list, mended, lost } = found;
+    const ms = performance.now() - start;
+    const { inspected, repair } = await repairVersionOrder(files, found, settings);
+    const checked = { tables: list.tables.length, ms, mended, lost, repair };
     for (const name of listLogs(settings).values()) settings.disk.removeSync(`${settings.path}/${name}`);
     reader = new StoreReader(files, inspected, settings);
     await reader.tables.keepAll();
@@ -154,6 +166,8 @@ function listLogs(options: Pick<LevelStoreOptions, 'disk' | 'path'>): Map<number
 export interface TableCheck extends Pick<Inspected, 'mended' | 'lost'> {
   readonly tables: number;
   readonly ms: number;
+  /** The result of the one-time check of a store that an earlier build wrote; null if none was needed. */
+  readonly repair: VersionRepair | null;
 }
 
 /** What a node needs of its store besides what its core does. */
@@ -165,7 +179,7 @@ export type NodeStore = Store &
  * inside a call.
  */
 export class LevelStore implements Store {
-  readonly #database: LevelDatabase;
+  readonly #database: WriteOnlyLevel;
   readonly #reader: StoreReader;
   readonly #options: LevelStoreOptions;
   /** Waiting writes and barriers in call order; `#first` is the next one to start. */
@@ -180,8 +194,12 @@ export class LevelStore implements Store {
   #flushing = false;
   #flushWaiting: Callback[] = [];
   readonly #clearing = new Set<RowRange>();
-  /** Each ends with its removals so far. One of each size at a time, so that the bounds of one are about those of all. */
-  readonly #removals = { small: Promise.resolve(), large: Promise.resolve() };
+  /**
+   * Queues of range removals; each promise ends with the work queued so far. One removal of each size runs at a time, so
+   * that the bounds of one are about those of all. Their deletions and compactions take turns as `step`s: LevelDB aborts
+   * if a memtable that lies within a range is flushed while that range is being compacted.
+   */
+  readonly #removals = { small: Promise.resolve(), large: Promise.resolve(), step: Promise.resolve() };
   /** Asked for in this event. */
   #reads: Read[] = [];
 
@@ -189,7 +207,12 @@ export class LevelStore implements Store {
   readonly checked: TableCheck;
 
   /** Takes over an open database; called by `openLevelStore`. */
-  constructor(database: LevelDatabase, reader: StoreReader, options: LevelStoreOptions, checked: TableCheck) {
+  constructor(
+    database: WriteOnlyLevel,
+    reader: StoreReader,
+    options: LevelStoreOptions,
+    checked: TableCheck,
+  ) {
     this.#database = database;
     this.#reader = reader;
     this.#options = options;
@@ -234,7 +257,7 @@ export class LevelStore implements Store {
 
   /** Reads a page after all finished writes. Rejects with DiskError. */
   page(range: PageRange): Promise<Page> {
-    return this.#reader.page(range, this.#reader.recent.sequence);
+    return this.#reader.page(range, this.#reader.state());
   }
 
   /** Notes, durably, that `checked.lost` has been taken care of. Rejects with DiskError. */
@@ -242,23 +265,25 @@ export class LevelStore implements Store {
     return this.#reader.tables.forgetLost();
   }
 
-  openView(done: Callback<StoreView>): void {
+  openView(done: Callback<StoreView>, scope?: ViewScope): void {
+    // No write is in flight at a barrier, so no table has a row that is newer than the view.
     this.#enqueue(() => {
       if (this.#closing) return done(closedError());
-      // Both are taken here and now, while no write is in flight.
-      const snapshot = this.#database.snapshot();
-      const { sequence } = this.#reader.recent;
-      let isOpen = true;
+      const view = this.#reader.views.open(scope);
       done(null, {
-        read: (range, read) =>
-          settle(isOpen ? this.#reader.page(range, sequence) : Promise.reject(closedError()), 'read', read),
-        close: () => {
-          isOpen = false;
-          // Closing cannot fail (a list node is unlinked).
-          void snapshot.close();
+        get isRevoked() {
+          return view.isRevoked;
         },
+        read: (range, read) => settle(this.#readView(view, range), 'read', read),
+        close: () => this.#reader.views.close(view),
       });
     });
+  }
+
+  #readView({ state, scope, isRevoked }: View, range: PageRange): Promise<Page> {
+    if (state === null) return Promise.reject(isRevoked ? revokedError() : closedError());
+    assert(scope === undefined || contains(scope.range, range), 'a view is read within its scope');
+    return this.#reader.page(range, state);
   }
 
   clear(from: Uint8Array, to: Uint8Array, done: Callback): void {
@@ -305,7 +330,8 @@ export class LevelStore implements Store {
   /** Reads how loaded the store is. Cheap; not for every operation. */
   stats(): LevelStoreFigures {
     const { figures } = this.#batchTimes;
-    return { ...readFigures(this.#database), ...figures, queuedBytes: this.#queuedBytes };
+    const views = this.#reader.views.figures();
+    return { ...readFigures(this.#database), ...figures, ...views, queuedBytes: this.#queuedBytes };
   }
 
   /** Ranges that are being removed, or are to be. */
@@ -415,10 +441,10 @@ export class LevelStore implements Store {
     if (isLarge) await this.#inTurn('large', () => this.#clear(range, deferredUntil));
   }
 
-  #inTurn<T>(size: 'small' | 'large', work: () => Promise<T>): Promise<T> {
-    const done = this.#removals[size].then(work);
+  #inTurn<T>(queue: 'small' | 'large' | 'step', work: () => Promise<T>): Promise<T> {
+    const done = this.#removals[queue].then(work);
     const ignore = (): void => {};
-    this.#removals[size] = done.then(ignore, ignore);
+    this.#removals[queue] = done.then(ignore, ignore);
     return done;
   }
 
@@ -430,8 +456,11 @@ export class LevelStore implements Store {
       sizeOf: (from, to) => this.sizeOf(from, to),
       keys: async (from, to, rowsMax) =>
         (await this.page({ from, to, rowsMax, bytesMax: SLICE_BYTES })).rows.map(({ key }) => key),
-      remove: (keys) => this.#remove(keys),
-      compact: (from, to) => this.#database.compactRange(from, to).then(() => this.#reader.follow()),
+      remove: (keys) => this.#inTurn('step', () => this.#remove(keys)),
+      compact: async (from, to) => {
+        await this.#inTurn('step', () => this.#database.compactRange(from, to));
+        await this.#reader.follow();
+      },
     }).run(range.from, range.to);
   }
 
@@ -488,7 +517,7 @@ export class LevelStore implements Store {
     const { log, manifest } = this.#reader.tables.set.list;
     if (log <= newest)
       this.#reader.fail(new StoreDamage(manifestName(manifest), 'it does not tell of a flush'));
-    recent.dropUpTo(sequence);
+    this.#reader.dropRecent(sequence);
   }
 
   /** Asks for a flush; returns the logs of before that are still there. */

@@ -26,7 +26,7 @@ import {
 import type { RowRange } from './contract.ts';
 import type { Inspected } from './inspection.ts';
 import { Table, type TableMemory } from './table.ts';
-import { TableSet } from './table-set.ts';
+import { openTableSet, TableSet } from './table-set.ts';
 
 /** See the head of this file. Everything rejects with a DiskError, StoreDamage included; nothing has changed then. */
 export class LiveTables {
@@ -48,13 +48,11 @@ export class LiveTables {
   #steps: Promise<unknown> = Promise.resolve();
 
   /** Before LevelDB is opened, which may begin to compact at once. */
-  constructor(files: StoreFiles, { list, parts, lost }: Inspected, memory: TableMemory) {
+  constructor(files: StoreFiles, inspected: Inspected, memory: TableMemory) {
     this.#files = files;
     this.#memory = memory;
-    this.lost = lost;
-    const open = (entry: TableEntry) =>
-      new Table(files.open(tableName(entry)), entry, parts.get(entry.number)!, memory);
-    this.set = new TableSet(list, new Map(list.tables.map((entry) => [entry.number, open(entry)])));
+    this.lost = inspected.lost;
+    this.set = openTableSet(files, inspected, memory);
   }
 
   /** Before it, too. */
@@ -104,7 +102,10 @@ export class LiveTables {
       };
       await expect(CHECKED_NAME, (bytes) => bytes.equals(this.#saved));
       await expect(CURRENT_NAME, (bytes) => decodeCurrent(bytes) === manifest);
-      await expect(manifestName(manifest), (bytes) => crc32c(bytes.subarray(0, end)) === this.#manifestCrc);
+      let crc = 0;
+      for await (const piece of this.#files.pieces(manifestName(manifest), end)) crc = crc32c(piece, crc);
+      if (crc !== this.#manifestCrc)
+        throw new StoreDamage(manifestName(manifest), 'it is not what was written');
     });
   }
 
@@ -189,7 +190,7 @@ export class LiveTables {
   }
 
   async #save(list: TableList, lost: readonly RowRange[]): Promise<void> {
-    const bytes = encodeChecked({ ...list, lost, ...this.#met });
+    const bytes = encodeChecked({ ...list, lost, ordered: true, ...this.#met });
     await this.#files.replace(CHECKED_NAME, bytes);
     this.#saved = bytes;
     this.lost = lost;

@@ -1,5 +1,6 @@
 /** What a store on LevelDB may be told when it is opened, with the defaults and their reasons. */
 import type { Disk } from '../../common/disk/disk.ts';
+import { VIEW_DISK_BYTES, VIEW_MEMORY_BYTES_MAX } from '../../common/limits.ts';
 import type { StoreDamage } from '../../common/tables/index.ts';
 
 /** Sizes that suit a node with some GiB of data on two cores. */
@@ -30,6 +31,9 @@ export const LEVEL_STORE_DEFAULTS = {
   clearLevel0FilesMax: 6,
   /** So long after it was asked for, `clear` waits no more for work that `isBusy` tells of. */
   clearDeferMs: 30_000,
+  /** Caps on what long-lived views retain; see views.ts. */
+  viewMemoryBytesMax: VIEW_MEMORY_BYTES_MAX,
+  viewDiskBytes: VIEW_DISK_BYTES,
 } as const;
 
 type Numbers<T> = { readonly [name in keyof T]: number };
@@ -43,6 +47,10 @@ export interface LevelStoreOptions extends Numbers<typeof LEVEL_STORE_DEFAULTS> 
   readonly mends?: boolean;
   /** Whether there is work that comes before removals, which cost as much as writing the rows has. */
   readonly isBusy?: () => boolean;
+  /** Returns the free disk space beyond the node's reserve, in bytes. Views never retain more than that. */
+  readonly spareDiskBytes?: () => number;
+  /** Called before the one-time check of a store that an earlier build wrote, which reads all of its `bytes`. */
+  readonly onVersionCheck?: (bytes: number) => void;
   /** Told once of damage that is met while it is open, before any call fails for it. Opening it again mends it. */
   readonly onDamage?: (damage: StoreDamage) => void;
 }

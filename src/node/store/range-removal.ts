@@ -3,7 +3,7 @@
  * back, which tombstones alone would only take more of. Parts are cut by what the tables hold of them, so that it makes no difference
  * how many rows that is, nor whether an earlier process has removed them already and ended before the space was given back.
  * INVARIANT: others have the disk for three times as long as a part of it has taken.
- * What an open view still shows keeps its space: it comes back by LevelDB's own compactions, or after the next start.
+ * Tables that an open view still reads keep their space until the view ends.
  */
 
 import { keyAfter } from '../../common/bytes.ts';

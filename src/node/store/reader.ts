@@ -17,6 +17,7 @@ import { closedError } from './range-removal.ts';
 import { RecentRows } from './recent-rows.ts';
 import { pageOf } from './runs.ts';
 import type { TableSet } from './table-set.ts';
+import { OpenViews, type StoreState } from './views.ts';
 
 const ROWS_TAKEN_EVERY = 16;
 const STILL_FOLLOWS = 10;
@@ -25,6 +26,7 @@ const STILL_FOLLOWS = 10;
 export class StoreReader {
   readonly recent: RecentRows;
   readonly tables: LiveTables;
+  readonly views: OpenViews;
   readonly #options: LevelStoreOptions;
   readonly #closed = new AbortController();
   #damage: StoreDamage | null = null;
@@ -39,6 +41,7 @@ export class StoreReader {
       rows: new BlockCache(options.cacheBytes, ROWS_TAKEN_EVERY),
       indexes: new BlockCache(options.indexCacheBytes),
     });
+    this.views = new OpenViews(options, () => this.state());
   }
 
   /** Once LevelDB is open. */
@@ -70,10 +73,17 @@ export class StoreReader {
     }
   }
 
-  /** A page as of `sequence`: the present one, or one whose versions a snapshot keeps through LevelDB's compactions. */
-  page(range: PageRange, sequence: number): Promise<Page> {
-    const wanted = { from: range.from, to: range.to, reverse: range.reverse === true, sequence };
-    return this.#reading((set) => pageOf([...this.recent.runs(wanted), ...set.runs(wanted)], range));
+  /** Returns the tables and recent rows that hold all finished writes. */
+  state(): StoreState {
+    const { slabs, sequence } = this.recent;
+    return { tables: this.tables.set, slabs, sequence };
+  }
+
+  /** Reads a page of the current state, or of one that a view retains. */
+  page(range: PageRange, { tables, slabs, sequence }: StoreState): Promise<Page> {
+    const wanted = { from: range.from, to: range.to, reverse: range.reverse === true };
+    const recent = slabs.map((slab) => slab.run(wanted, sequence));
+    return this.#reading(() => pageOf([...recent, ...tables.runs(wanted)], range), tables);
   }
 
   sizeOf(range: RowRange): Promise<number> {
@@ -85,7 +95,13 @@ export class StoreReader {
     if (this.#closed.signal.aborted) throw closedError();
     if (this.#damage !== null) throw this.#damage;
     await this.tables.follow().catch((error: unknown) => this.fail(error));
-    this.recent.dropUpTo(this.tables.set.list.flushed);
+    this.dropRecent(this.tables.set.list.flushed);
+  }
+
+  /** Forgets the recent rows up to `sequence`, which checked tables now hold. */
+  dropRecent(sequence: number): void {
+    this.recent.dropUpTo(sequence);
+    this.views.enforceCaps();
   }
 
   /** Throws an error, after telling of it if it is the first damage. */
@@ -102,12 +118,12 @@ export class StoreReader {
   /** After LevelDB is closed; `isFollowed`: `follow` has succeeded since. */
   close(isFollowed: boolean): Promise<void> {
     this.#closed.abort();
+    this.views.closeAll();
     return this.tables.close(isFollowed);
   }
 
-  #reading<T>(read: (set: TableSet) => Promise<T>): Promise<T> {
+  #reading<T>(read: (set: TableSet) => Promise<T>, set = this.tables.set): Promise<T> {
     if (this.#closed.signal.aborted) return Promise.reject(closedError());
-    const { set } = this.tables;
     return set.heldFor(read(set)).catch((error: unknown) => this.fail(error));
   }
 

@@ -9,7 +9,7 @@
 import { compareAt, hashOfKey } from '../../common/bytes.ts';
 import { firstNotBefore } from '../../common/tables/index.ts';
 import type { StoreWrite } from './contract.ts';
-import { DELETED, type Run, type RunRange, Versions } from './runs.ts';
+import { DELETED, type RunRange, Versions } from './runs.ts';
 import type { Found } from './table.ts';
 
 const SLAB_BYTES = 2 * 1024 * 1024;
@@ -18,8 +18,11 @@ const SLAB_ROWS = 16_384;
 /** Twice as many places as rows. */
 const PLACE_BITS = 15;
 const RUN_ROWS = 32;
+/** The arrays beside a slab's bytes: two offsets, a flag and a sorted position for each row, and the hash table. */
+const SLAB_INDEX_BYTES = (8 + 1 + 2) * SLAB_ROWS + 4 * (1 << PLACE_BITS);
 
-class Slab {
+/** An append-only buffer of consecutive writes. */
+export class Slab {
   readonly #bytes: Buffer;
   readonly #firstSequence: number;
   /** Where the key and the value of each row begin. */
@@ -38,6 +41,11 @@ class Slab {
 
   get usedBytes(): number {
     return this.#starts[2 * this.#rows]!;
+  }
+
+  /** The memory that it has allocated, with its indexes. */
+  get allocatedBytes(): number {
+    return this.#bytes.length + SLAB_INDEX_BYTES;
   }
 
   get lastSequence(): number {
@@ -65,7 +73,8 @@ class Slab {
     return row < 0 ? undefined : this.#value(row);
   }
 
-  *run({ from, to, reverse, sequence: newest }: RunRange): Generator<Versions> {
+  /** Yields the versions in a range whose sequence numbers are at most `newest`. */
+  *run({ from, to, reverse }: RunRange, newest: number): Generator<Versions> {
     if (this.#firstSequence > newest) return;
     const order = this.#ordered();
     const bound = (key: Uint8Array) =>
@@ -138,11 +147,11 @@ class Slab {
   }
 }
 
-/** See the head of this file. */
+/** The slabs of an open store. */
 export class RecentRows {
   sequence: number;
-  /** The newest first. */
-  #slabs: Slab[] = [];
+  /** The newest first. The array is replaced, never changed, so a view can keep it. */
+  slabs: readonly Slab[] = [];
   #open: Slab | null = null;
 
   constructor(sequence: number) {
@@ -151,7 +160,7 @@ export class RecentRows {
 
   /** Of keys and values. */
   get bytes(): number {
-    return this.#slabs.reduce((sum, slab) => sum + slab.usedBytes, 0);
+    return this.slabs.reduce((sum, slab) => sum + slab.usedBytes, 0);
   }
 
   /** Takes a batch that LevelDB has finished. */
@@ -161,7 +170,7 @@ export class RecentRows {
       this.sequence++;
       if (this.#open === null || !this.#open.hasRoom(bytes)) {
         this.#open = new Slab(this.sequence, Math.max(SLAB_BYTES, bytes));
-        this.#slabs.unshift(this.#open);
+        this.slabs = [this.#open, ...this.slabs];
       }
       this.#open.add(write);
     }
@@ -169,15 +178,11 @@ export class RecentRows {
 
   /** Finds the newest version of a row. `hash` is the key's. */
   find(key: Uint8Array, hash: number): Found {
-    for (const slab of this.#slabs) {
+    for (const slab of this.slabs) {
       const found = slab.find(key, hash);
       if (found !== undefined) return found && Buffer.from(found);
     }
     return undefined;
-  }
-
-  runs(range: RunRange): Run[] {
-    return this.#slabs.map((slab) => slab.run(range));
   }
 
   /** Lets the next write begin a slab, so that a flush makes all present ones superfluous. */
@@ -187,6 +192,6 @@ export class RecentRows {
 
   /** Checked tables have all writes up to this one. */
   dropUpTo(sequence: number): void {
-    this.#slabs = this.#slabs.filter((slab) => slab === this.#open || slab.lastSequence > sequence);
+    this.slabs = this.slabs.filter((slab) => slab === this.#open || slab.lastSequence > sequence);
   }
 }

@@ -1,8 +1,11 @@
 /**
- * Makes a page of the rows that tables and recent writes have of a range: of each key the newest version, unless that is a deletion.
- * Lets the event loop turn while it passes many deletions. Versions are places in bytes: only a row that is kept becomes an object.
+ * Merges the sorted runs of recent writes and tables, key by key, and builds pages from them. The merge yields to the event
+ * loop during long work. Versions are offsets into buffers: only a row that a page returns becomes an object.
+ * INVARIANT: a key's visible version is the one that a get finds: the newest in the first run that has the key. Sequence
+ * numbers are not compared between runs, so scans and scrubs see a misplaced version exactly as clients do.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { compareAt } from '../../common/bytes.ts';
 import type { Page, PageRange, RowRange, StoreRow } from './contract.ts';
 
 /** Numbers of one version in `Versions.places`. */
@@ -27,10 +30,53 @@ export class Versions {
   }
 }
 
-/** What is read: versions up to `sequence`. */
+/** One version of a key. The merge reuses these objects, so a visitor must copy what it keeps. */
+export class Version {
+  versions = new Versions(Buffer.alloc(0), Buffer.alloc(0));
+  /** Its offset in `versions.places`. */
+  at = 0;
+  /** The position of its run among the merged runs. */
+  layer = 0;
+  sequence = 0;
+
+  get isDeletion(): boolean {
+    return this.versions.places[this.at + 2] === DELETED;
+  }
+
+  /** The length of the key and the value. Not for a deletion. */
+  get bytes(): number {
+    const { at, versions } = this;
+    const { places } = versions;
+    return places[at + 1]! - places[at]! + places[at + 3]! - places[at + 2]!;
+  }
+
+  hasKey(key: Uint8Array): boolean {
+    const { keys, places } = this.versions;
+    return compareAt(keys, places[this.at]!, places[this.at + 1]! - places[this.at]!, key) === 0;
+  }
+
+  key(): Buffer {
+    const { keys, places } = this.versions;
+    return part(keys, places[this.at]!, places[this.at + 1]!);
+  }
+
+  /** Not for a deletion. */
+  value(): Buffer {
+    const { values, places } = this.versions;
+    return part(values, places[this.at + 2]!, places[this.at + 3]!);
+  }
+
+  set({ versions, at, layer }: Pick<Version, 'versions' | 'at' | 'layer'>): void {
+    this.versions = versions;
+    this.at = at;
+    this.layer = layer;
+    this.sequence = versions.places[at + 4]!;
+  }
+}
+
+/** The keys to read, and their direction. */
 export interface RunRange extends RowRange {
   readonly reverse: boolean;
-  readonly sequence: number;
 }
 
 /** Versions, some at a time, or none; with `reverse`, those with the last keys come first. A key may come more than once. */
@@ -44,6 +90,7 @@ const SHARED_BYTES_MAX = 16 * 1024;
 /** A run at its next version. */
 interface Head {
   readonly run: Run;
+  readonly layer: number;
   readonly versions: Versions;
   at: number;
 }
@@ -90,7 +137,7 @@ class Merge {
     heads[at] = head;
   }
 
-  async fill(run: Run): Promise<void> {
+  async fill(run: Run, layer: number): Promise<void> {
     for (;;) {
       if (performance.now() > this.#turnAt) {
         await nextTurn();
@@ -99,7 +146,8 @@ class Merge {
       const { done, value: versions } = await run.next();
       if (done === true) return;
       const { length } = versions.places;
-      if (length > 0) return this.#place({ run, versions, at: this.#direction > 0 ? 0 : length - WIDTH });
+      if (length > 0)
+        return this.#place({ run, layer, versions, at: this.#direction > 0 ? 0 : length - WIDTH });
     }
   }
 }
@@ -109,41 +157,51 @@ function part(bytes: Buffer, from: number, to: number): Buffer {
   return bytes.length <= SHARED_BYTES_MAX ? view : Buffer.from(view);
 }
 
-function rowAt({ keys, values, places }: Versions, at: number): StoreRow {
-  return {
-    key: part(keys, places[at]!, places[at + 1]!),
-    value: part(values, places[at + 2]!, places[at + 3]!),
-  };
+/**
+ * Calls `visit` once for each key of the runs, in their direction, until it returns false. Earlier runs shadow later ones.
+ * `visible` is the version that reads return. `newest` has the highest sequence number; in a sound store it is the same.
+ */
+export async function visitKeys(
+  runs: readonly Run[],
+  reverse: boolean,
+  visit: (visible: Version, newest: Version) => boolean,
+): Promise<void> {
+  const merge = new Merge(reverse);
+  for (const [layer, run] of runs.entries()) await merge.fill(run, layer);
+  const visible = new Version();
+  const newest = new Version();
+  let isFirst = true;
+  for (let head = merge.heads.pop(); head !== undefined; head = merge.heads.pop()) {
+    const { versions, at, layer } = head;
+    const sequence = versions.places[at + 4]!;
+    if (isFirst || sequence > newest.sequence) newest.set(head);
+    if (isFirst || layer < visible.layer || (layer === visible.layer && sequence > visible.sequence))
+      visible.set(head);
+    if (!merge.advance(head)) await merge.fill(head.run, layer);
+    isFirst = !merge.isAt(versions, at);
+    if (isFirst && !visit(visible, newest)) return;
+  }
 }
 
-/** Merges runs into a page. */
+function rowOf(version: Version): StoreRow {
+  return { key: version.key(), value: version.value() };
+}
+
+/** Merges runs into a page of the visible versions that are not deletions. */
 export async function pageOf(runs: readonly Run[], range: PageRange): Promise<Page> {
   const { bytesMax, rowsMax, reverse = false, lastOnly = false } = range;
-  const merge = new Merge(reverse);
-  for (const run of runs) await merge.fill(run);
   const rows: StoreRow[] = [];
+  const last = new Version();
   let [count, bytes, more] = [0, 0, false];
-  let [newest, newestAt]: [Versions | null, number] = [null, 0];
-  let [last, lastAt]: [Versions | null, number] = [null, 0];
-  for (let head = merge.heads.pop(); head !== undefined; head = merge.heads.pop()) {
-    const { versions, at } = head;
-    if (newest === null || versions.places[at + 4]! > newest.places[newestAt + 4]!) {
-      newest = versions;
-      newestAt = at;
-    }
-    if (!merge.advance(head)) await merge.fill(head.run);
-    if (merge.isAt(versions, at)) continue;
-    const found: Versions = newest;
-    const { places } = found;
-    newest = null;
-    if (places[newestAt + 2] === DELETED) continue;
+  await visitKeys(runs, reverse, (visible) => {
+    if (visible.isDeletion) return true;
     more = count > 0 && (bytes >= bytesMax || count === rowsMax);
-    if (more) break;
+    if (more) return false;
     count++;
-    bytes += places[newestAt + 1]! - places[newestAt]! + places[newestAt + 3]! - places[newestAt + 2]!;
-    last = found;
-    lastAt = newestAt;
-    if (!lastOnly) rows.push(rowAt(found, newestAt));
-  }
-  return lastOnly ? { rows: last === null ? [] : [rowAt(last, lastAt)], more, count } : { rows, more };
+    bytes += visible.bytes;
+    if (lastOnly) last.set(visible);
+    else rows.push(rowOf(visible));
+    return true;
+  });
+  return lastOnly ? { rows: count === 0 ? [] : [rowOf(last)], more, count } : { rows, more };
 }

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { SLOW_BATCH_MS } from '../../common/limits.ts';
 import { BatchTimes } from './level-store.ts';
 import { storageFigures } from './storage-figures.ts';
+import { NO_VIEWS } from './views.ts';
 
 const EMPTY = { level0Files: 0, tableBytes: 0, deepestBytes: 0, tableBytesWritten: 0 };
 
@@ -20,7 +21,7 @@ describe('BatchTimes', () => {
 });
 
 describe('storageFigures', () => {
-  const none = new BatchTimes().figures;
+  const none = { ...new BatchTimes().figures, ...NO_VIEWS };
 
   it('relates what was written to what clients wrote, and all tables to the deepest level', () => {
     const store = { level0Files: 2, tableBytes: 1_200, deepestBytes: 1_000, tableBytesWritten: 2_500 };

@@ -6,12 +6,13 @@
 
 import type { LevelFigures } from '../../common/disk/leveldb.ts';
 import type { BatchFigures } from './level-store.ts';
+import type { ViewFigures } from './views.ts';
 
 /** Below that much of clients' writes the WAL, whose file grows ahead, says nothing about their amplification. */
 const AMPLIFIED_BYTES_MIN = 1024 * 1024;
 
 /** Bytes, files and ms of one node; a field of the figures that its Status call returns as JSON. */
-export interface StorageFigures extends BatchFigures {
+export interface StorageFigures extends BatchFigures, ViewFigures {
   /** Keys and values of all writes of clients that took effect in the replicas of this node. */
   readonly clientBytes: number;
   /** Written to the WAL. */
@@ -38,13 +39,15 @@ export interface StorageFigures extends BatchFigures {
 export function storageFigures(
   clientBytes: number,
   walBytesWritten: number,
-  store: LevelFigures & BatchFigures,
+  store: LevelFigures & BatchFigures & ViewFigures,
 ): StorageFigures {
   const { tableBytesWritten, tableBytes, deepestBytes, level0Files } = store;
   const { batches, batchBytes, slowBatches, slowBatchMs, longestBatchMs } = store;
+  const { views, oldestViewMs, viewMemoryBytes, viewDiskBytes, revokedViews } = store;
   return {
     ...{ clientBytes, walBytesWritten, tableBytesWritten, tableBytes, deepestBytes, level0Files },
     ...{ batches, batchBytes, slowBatches, slowBatchMs, longestBatchMs },
+    ...{ views, oldestViewMs, viewMemoryBytes, viewDiskBytes, revokedViews },
     writeAmplification:
       clientBytes < AMPLIFIED_BYTES_MIN ? null : (walBytesWritten + tableBytesWritten) / clientBytes,
     spaceAmplification: deepestBytes > 0 ? tableBytes / deepestBytes : null,

@@ -3,10 +3,19 @@
  * then level after level. They stay open for as long as somebody reads the set.
  */
 
-import { compareTagged, firstNotBefore, TAG_BYTES, type TableList } from '../../common/tables/index.ts';
+import {
+  compareTagged,
+  firstNotBefore,
+  type StoreFiles,
+  TAG_BYTES,
+  type TableEntry,
+  type TableList,
+  tableName,
+} from '../../common/tables/index.ts';
 import type { RowRange } from './contract.ts';
+import type { Inspected } from './inspection.ts';
 import type { Run, RunRange, Versions } from './runs.ts';
-import type { Found, Table } from './table.ts';
+import { type Found, Table, type TableMemory } from './table.ts';
 
 /** Versions of one row may lie in two neighbours: the one with the newer ones comes first. */
 function byFirstKey({ entry: { smallest: a } }: Table, { entry: { smallest: b } }: Table): number {
@@ -51,9 +60,27 @@ export class TableSet {
     for (const layer of this.#layers) layer.sort(byFirstKey);
   }
 
+  /** The size of all its tables. */
+  get bytes(): number {
+    return this.list.tables.reduce((sum, table) => sum + table.bytes, 0);
+  }
+
+  /** Returns a new set of the tables that overlap a range. The caller releases it. */
+  within(range: RowRange): TableSet {
+    const numbers = new Set(this.#overlapping(range).map(({ entry }) => entry.number));
+    const tables = this.list.tables.filter(({ number }) => numbers.has(number));
+    return new TableSet({ ...this.list, tables }, this.byNumber);
+  }
+
+  /** Keeps the tables open until the matching `release`. */
+  hold(): this {
+    this.#users++;
+    return this;
+  }
+
   /** Keeps the tables open until a read has ended. */
   heldFor<T>(read: Promise<T>): Promise<T> {
-    this.#users++;
+    this.hold();
     return read.finally(() => this.release());
   }
 
@@ -82,8 +109,29 @@ export class TableSet {
   /** What the files hold of a range, about, bytes. */
   async sizeOf(range: RowRange): Promise<number> {
     let bytes = 0;
-    for (const table of this.#layers.flatMap((layer) => overlapping(layer, range)))
+    for (const table of this.#overlapping(range))
       bytes += (await table.bytesBefore(range.to)) - (await table.bytesBefore(range.from));
     return bytes;
   }
+
+  /** Lists the keys whose versions continue from one table into the next of its layer. `layer` counts as in `runs`. */
+  splitKeys(): { layer: number; key: Buffer }[] {
+    return this.#layers.flatMap((tables, layer) =>
+      tables.slice(1).flatMap(({ entry }, before) => {
+        const key = entry.smallest.subarray(0, -TAG_BYTES);
+        return compareTagged(tables[before]!.entry.largest, key) === 0 ? [{ layer, key }] : [];
+      }),
+    );
+  }
+
+  #overlapping(range: RowRange): Table[] {
+    return this.#layers.flatMap((layer) => overlapping(layer, range));
+  }
+}
+
+/** Opens the tables of an inspected directory. The caller releases the set. */
+export function openTableSet(files: StoreFiles, { list, parts }: Inspected, memory: TableMemory): TableSet {
+  const open = (entry: TableEntry): Table =>
+    new Table(files.open(tableName(entry)), entry, parts.get(entry.number)!, memory);
+  return new TableSet(list, new Map(list.tables.map((entry) => [entry.number, open(entry)])));
 }

@@ -138,7 +138,6 @@ function versionsIn(contents: Buffer, range: RunRange, isInner: boolean): Versio
   for (let more = isInner ? entries.next() : entries.seek(range.from); more; more = entries.next()) {
     if (!isInner && entries.compare(range.to) >= 0) break;
     const sequence = entries.sequence();
-    if (sequence > range.sequence) continue;
     const keyEnd = keyAt + entries.keyBytes;
     if (keyEnd > versions.keys.length) versions.keys = Buffer.concat([versions.keys], 2 * keyEnd);
     entries.copyKey(versions.keys, keyAt);

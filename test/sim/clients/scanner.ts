@@ -33,6 +33,8 @@ interface View {
   readonly index: number;
   readonly keeper: SimNode;
   readonly core: SimNode['core'];
+  /** How many views the keeper's store had revoked when this one was requested. */
+  readonly revokedBefore: number;
   closed: boolean;
 }
 
@@ -122,6 +124,7 @@ export class Scanner {
     const { nodes, checks } = this.around;
     const partition = Math.floor(this.random.next() * this.around.workload.partitions);
     const scan: ScanOperation = { ...this.next(partition), viewUse: 'VIEW_OPEN' };
+    const revoked = new Map(nodes.map((node) => [node, node.store.revokedViews]));
     const question = checks.asked(partition);
     this.client.scan(scan, PAGE_MS, (page, error) => {
       if (page === null) {
@@ -130,7 +133,8 @@ export class Scanner {
       }
       checks.page({ client: this.client.id, scan, view: null, told: [], first: 0, last: 0 }, question, page);
       const keeper = nodes.find(({ id }) => id === nodeOfView(page.view))!;
-      this.read({ id: page.view, partition, index: page.index, keeper, core: keeper.core, closed: false });
+      const place = { keeper, core: keeper.core, revokedBefore: revoked.get(keeper) ?? 0 };
+      this.read({ id: page.view, partition, index: page.index, ...place, closed: false });
     });
   }
 
@@ -155,10 +159,14 @@ export class Scanner {
     });
   }
 
-  private gone({ id, keeper, core, closed }: View): void {
+  private gone({ id, keeper, core, closed, revokedBefore }: View): void {
     const world: World = this.around.world;
-    world.check(closed || keeper.core !== core, () => `${id} is gone, and its node has not stopped`);
-    world.count(closed ? 'view given up' : 'view gone with its node');
+    const hasStopped = keeper.core !== core;
+    world.check(
+      closed || hasStopped || keeper.store.revokedViews > revokedBefore,
+      () => `${id} is gone, although its node has neither stopped nor revoked a view`,
+    );
+    world.count(closed ? 'view given up' : hasStopped ? 'view gone with its node' : 'view revoked');
     this.rest();
   }
 

@@ -62,6 +62,7 @@ const FAULTS = {
   rebalance: { weight: 1, inject: members.rebalance },
   rot: { weight: 6, inject: storage.rot },
   cleanStop: { weight: 8, inject: storage.cleanStop },
+  revokeViews: { weight: 10, inject: storage.revokeViews },
   ...SEAT_FAULTS,
 } as const satisfies Record<string, { readonly weight: number; readonly inject: Fault }>;
 
@@ -79,13 +80,15 @@ export const FAULT_WEIGHTS = Object.fromEntries(
   FAULT_KINDS.map((kind) => [kind, FAULTS[kind].weight]),
 ) as FaultWeights;
 
-/** The first so many seeds have no `rot` and no `cleanStop`: tests rely on the paths that some of them take. */
+/** The first so many seeds have no `rot`, `cleanStop` or `revokeViews`: tests rely on the paths that some of them take. */
 const PLAIN_SEEDS = 500;
 
 /** The weights of a seed for which no others are asked. */
 export function weightsOf(seed: number, leased = isLeased(seed)): FaultWeights {
   const without = [
     ...(seed > PLAIN_SEEDS ? [] : ['rot', 'cleanStop']),
+    // These seeds are among those whose clients open read views.
+    ...(seed > PLAIN_SEEDS && seed % 16 === 12 ? [] : ['revokeViews']),
     ...(leased ? ['restored'] : SEAT_FAULT_KINDS),
   ];
   return { ...FAULT_WEIGHTS, ...Object.fromEntries(without.map((kind) => [kind, 0])) };

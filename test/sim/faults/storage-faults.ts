@@ -159,6 +159,21 @@ export function slowStore(injection: Injection): boolean {
   return node.running;
 }
 
+/** For a while, all stores keep revoking the views of clients, scrubs and snapshots, as if these retained too much. */
+export function revokeViews(injection: Injection): boolean {
+  const revoke = (): void => {
+    for (const { id, store } of injection.cluster.nodes) {
+      if (store.revokeViews() === 0) continue;
+      injection.trace(`${id} revokes its views`);
+      injection.bites();
+    }
+  };
+  const durationMs = injection.between(200, 2_000);
+  for (let atMs = 0; atMs < durationMs; atMs += injection.between(1, 40))
+    injection.unlessHealed(atMs, revoke);
+  return false;
+}
+
 /** The next fsync of a node fails and loses what it should have written: the process must end and recover. */
 export function failedSync(injection: Injection): boolean {
   const node = injection.victim();

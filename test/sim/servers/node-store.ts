@@ -80,7 +80,7 @@ export class NodeStore {
         store.get(effect.key, (error, value) => this.read(effect, error, () => effect.done(error, value)));
         break;
       case 'openView':
-        store.openView((error, view) => event(() => effect.done(error, view)));
+        store.openView((error, view) => event(() => effect.done(error, view)), effect.scope);
         break;
       case 'readView':
         effect.view.read(effect, (error, page) => this.read(effect, error, () => effect.done(error, page)));

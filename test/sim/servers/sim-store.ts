@@ -16,7 +16,9 @@ import type {
   StoreRow,
   StoreView,
   StoreWrite,
+  ViewScope,
 } from '../../../src/node/store/contract.ts';
+import { contains, revokedError } from '../../../src/node/store/contract.ts';
 import { BadBlocks, spanOf } from '../faults/bad-blocks.ts';
 
 /** What the store needs from the simulator, and its speeds in virtual ms. */
@@ -105,6 +107,8 @@ function toName(key: Uint8Array): string {
   return Buffer.from(key.buffer, key.byteOffset, key.length).toString('latin1');
 }
 
+type RevocableView = StoreView & { isRevoked: boolean };
+
 /** A batch that was given to `write`; `finished` once its callback has been told. */
 interface LoggedBatch {
   batch: readonly StoreWrite[];
@@ -135,6 +139,9 @@ export class SimStore implements Store {
   /** By how much reads of single rows, and syncs, are slower, ms. */
   #slowMs = 0;
   readonly #clearing = new Set<{ from: Uint8Array; to: Uint8Array }>();
+  readonly #revocable = new Set<RevocableView>();
+  /** Views that `revokeViews` has ended. */
+  revokedViews = 0;
 
   constructor(options: SimStoreOptions) {
     this.#options = { readMs: 0.2, writeMs: 0.5, syncMs: 5, clearRowsMax: 100, ...options };
@@ -172,15 +179,24 @@ export class SimStore implements Store {
     );
   }
 
-  openView(done: Callback<StoreView>): void {
+  openView(done: Callback<StoreView>, scope?: ViewScope): void {
     this.#enqueue(this.#delay(this.#options.readMs), () => {
       if (this.#closed) {
         done(closedError());
         return;
       }
       this.#shared = true;
-      done(null, this.#viewOf(this.#rows));
+      done(null, this.#viewOf(this.#rows, scope));
     });
+  }
+
+  /** Revokes every open view that has a scope, as the real store does beyond its caps. Returns their number. */
+  revokeViews(): number {
+    const views = [...this.#revocable];
+    this.#revocable.clear();
+    for (const view of views) view.isRevoked = true;
+    this.revokedViews += views.length;
+    return views.length;
   }
 
   clear(from: Uint8Array, to: Uint8Array, done: Callback): void {
@@ -337,12 +353,15 @@ export class SimStore implements Store {
     return this.#rows;
   }
 
-  #viewOf(rows: Rows): StoreView {
+  #viewOf(rows: Rows, scope: ViewScope | undefined): StoreView {
     const life = this.#life;
     let open = true;
-    return {
+    const view: RevocableView = {
+      isRevoked: false,
       read: (range, done) => {
         assert(life === this.#life, 'a view is not used after a crash');
+        assert(scope === undefined || contains(scope.range, range), 'a view is read within its scope');
+        if (view.isRevoked) return this.#later(this.#delay(this.#options.readMs), () => done(revokedError()));
         this.#later(this.#delay(this.#options.readMs), () => {
           if (!open || this.#closed) return done(new DiskError('EOTHER', 'the view is closed'));
           const page = rows.read(range);
@@ -353,8 +372,11 @@ export class SimStore implements Store {
       },
       close: () => {
         open = false;
+        this.#revocable.delete(view);
       },
     };
+    if (scope !== undefined) this.#revocable.add(view);
+    return view;
   }
 
   /** Reads at the call or at the callback: both see every write that had finished at the call. */
@@ -407,6 +429,7 @@ export class SimStore implements Store {
     this.#log = [];
     this.#queue = [];
     this.#clearing.clear();
+    this.#revocable.clear();
     this.#closing = false;
     this.#closed = false;
     this.#failure = null;

@@ -1,5 +1,5 @@
 /**
- * The read views that this node keeps open: partitions as they were at one moment, for pages of scans that name them. A view is a snapshot of the
+ * The read views that this node keeps open: partitions as they were at one moment, for pages of scans that name them. A view belongs to the
  * store, so it outlives the leadership under which it was opened, and ends with the process. Its id begins with the node's, by which routers and
  * direct clients find it.
  * INVARIANT: bounded in number; one that nobody has used for READ_VIEW_IDLE_MS is closed, since the store keeps what it shows.
@@ -70,7 +70,7 @@ export class ReadViews {
   /** The view of that id, which is in use until `released`; undefined: it is not there any more. */
   use(id: string): StateView | undefined {
     const kept = this.#kept.get(id);
-    if (kept === undefined) return undefined;
+    if (kept === undefined || kept.view.isRevoked) return undefined;
     kept.reading++;
     kept.usedAt = this.#host.now;
     return kept;
@@ -92,9 +92,9 @@ export class ReadViews {
     this.#host.store({ kind: 'closeView', view: kept.view });
   }
 
-  /** Closes what nobody uses. */
+  /** Closes the views that are idle, and those that the store has revoked. */
   tick(): void {
-    for (const [id, { usedAt, reading }] of this.#kept)
-      if (reading === 0 && this.#host.now - usedAt >= READ_VIEW_IDLE_MS) this.close(id);
+    for (const [id, { view, usedAt, reading }] of this.#kept)
+      if (reading === 0 && (view.isRevoked || this.#host.now - usedAt >= READ_VIEW_IDLE_MS)) this.close(id);
   }
 }

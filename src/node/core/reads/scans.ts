@@ -57,7 +57,7 @@ export function scan(
   const keeps = request.scan!.viewUse === 'VIEW_OPEN';
   const refusal = keeps ? refusalOfView(replica, views, keyspace) : null;
   if (refusal !== null) return host.fail(handle, refusal);
-  machine.openView(false, (error, mark, view) => {
+  machine.openView(keeps ? 'readView' : 'page', (error, mark, view) => {
     const drop = (): void => {
       if (view !== undefined) host.store({ kind: 'closeView', view });
       if (keeps) views.release();
@@ -113,19 +113,22 @@ export function scanView(views: ReadViews, host: Host, handle: RequestHandle, re
     return host.reply(handle, { result: 'rows', rows: { rows: [], cursor: NO_BYTES } });
   }
   const state = views.use(id);
-  if (state === undefined) {
-    const text = 'the read view is gone: it was not used for a while, or its node has stopped';
-    return host.fail(handle, new RingkeepError('VIEW_GONE', text, 'not_applied', { partition }));
-  }
+  if (state === undefined) return host.fail(handle, viewGone(partition));
   if (state.keyspace !== request.keyspace) {
     views.released(id);
     return host.fail(handle, new RingkeepError('INVALID_ARGUMENT', 'the read view is of another keyspace'));
   }
   readPage(host, state, request, (failure, rows) => {
     views.released(id);
-    if (rows === null) host.fail(handle, failure ?? damagedRead(partition));
-    else host.reply(handle, { result: 'rows', rows: asAsked(request, rows) });
+    if (rows !== null) host.reply(handle, { result: 'rows', rows: asAsked(request, rows) });
+    else host.fail(handle, state.view.isRevoked ? viewGone(partition) : (failure ?? damagedRead(partition)));
   });
+}
+
+function viewGone(partition: number): RingkeepError {
+  const text =
+    'the read view has ended: it was idle for a minute, its node stopped, or open views retained too much old data; open a new view';
+  return new RingkeepError('VIEW_GONE', text, 'not_applied', { partition });
 }
 
 /** The part of a range that a cursor has left. Going back it names the last key that was told, else one behind that. */

@@ -298,7 +298,7 @@ export class Replica {
 
   /** Reads one page of the decided state. Neither an error nor a page: no view could be opened. */
   readPage(range: PageRange, done: (error: DiskError | null, page?: Page) => void): void {
-    this.machine.openView(false, (failure, _mark, view) => {
+    this.machine.openView('page', (failure, _mark, view) => {
       if (failure !== null || view === undefined) return done(null);
       const close: typeof done = (error, page) => {
         this.host.store({ kind: 'closeView', view });

@@ -96,7 +96,7 @@ export class SnapshotSender {
     // The receiver would call lost keys absent. It is tried again, and goes once they are given up.
     if (meta.lost !== undefined) return;
     this.#generation = machine.generation;
-    machine.openView(true, (error, mark, view) => {
+    machine.openView('snapshot', (error, mark, view) => {
       if (error !== null || view === undefined) {
         this.#closed = true;
         return;
@@ -160,12 +160,19 @@ export class SnapshotSender {
       done: (error, result) => {
         this.#reading = false;
         if (this.#closed) return;
+        if (error?.code === 'ESTALE') return this.#giveUp();
         if (error !== null) return this.#replica.readFailed('a snapshot', error);
         if (result === undefined || !this.#verify(result.rows)) return;
         this.#host.transfers.sentLess(room - this.#sendChunk(pull, result.rows, result.more), moves);
         this.#serve();
       },
     });
+  }
+
+  /** Ends the transfer after the store has revoked the view. The leader then offers a new snapshot. */
+  #giveUp(): void {
+    this.#replica.event('warn', 'view_revoked', { purpose: 'snapshot', index: this.index });
+    this.close();
   }
 
   /** Nothing else would find a rotten row before it has replaced the good ones of the others. */

@@ -55,7 +55,7 @@ class Scrubber implements ScrubReader {
     );
     this.#ranges = [{ from, to }, ...rest];
     scheduler.enter(this);
-    machine.openView(false, (error, _mark, view) => {
+    machine.openView('scrub', (error, _mark, view) => {
       if (error !== null || view === undefined) return;
       if (this.#closed) replica.host.store({ kind: 'closeView', view });
       else this.#view = view;
@@ -91,10 +91,17 @@ class Scrubber implements ScrubReader {
         this.#reading = false;
         this.#account(granted, page?.rows ?? []);
         if (this.#closed) return;
+        if (error?.code === 'ESTALE') return this.#giveUp();
         if (error !== null) return this.#replica.readFailed('a scrub', error);
         if (page !== undefined) this.#take(page.rows, page.more);
       },
     });
+  }
+
+  /** Ends without a hash after the store has revoked the view. The leader then counts this replica as not answering. */
+  #giveUp(): void {
+    this.#replica.event('warn', 'view_revoked', { purpose: 'scrub', index: this.index });
+    this.close();
   }
 
   /** What was granted is an estimate: a page may be shorter, and one of a single long row is longer. */

@@ -44,6 +44,7 @@ import { Overlay } from './overlay.ts';
 import { encodeResult, openResult, type WriteResult } from './result.ts';
 import type { SaltSets } from './salt-sets.ts';
 import type { StoreEffect, StoreRead } from './store-queue.ts';
+import { type ViewPurpose, viewScope } from './view-scope.ts';
 
 /** What the machine asks of its replica. */
 export interface MachineHooks {
@@ -442,14 +443,16 @@ export class Machine {
     this.#hooks.store({ kind: 'clear', from: key(0), to: key(first) });
   }
 
-  /** Opens a view of exactly the decided state; `withDedup` puts the deduplication table as of it into the view. */
+  /** Opens a view of exactly the decided state. A snapshot's view includes the deduplication table as of that state. */
   openView(
-    withDedup: boolean,
+    purpose: ViewPurpose,
     done: (error: DiskError | null, mark: AppliedMark, view?: StoreView) => void,
   ): void {
     const mark = this.mark;
+    const withDedup = purpose === 'snapshot';
     if (withDedup || this.#handedIndex < mark.index) this.#writeBatch(withDedup);
-    this.#hooks.store({ kind: 'openView', done: (error, view) => done(error, mark, view) });
+    const scope = viewScope(purpose, this.partition, this.generation);
+    this.#hooks.store({ kind: 'openView', scope, done: (error, view) => done(error, mark, view) });
   }
 
   #writeBatch(needsDedup: boolean): void {

@@ -9,7 +9,7 @@
 
 import type { DiskError } from '../../../common/disk/disk.ts';
 import { assert } from '../../../common/errors.ts';
-import type { Page, PageRange, StoreView, StoreWrite } from '../../store/index.ts';
+import type { Page, PageRange, StoreView, StoreWrite, ViewScope } from '../../store/index.ts';
 
 /** One step of the ordered store queue. */
 export type StoreEffect =
@@ -23,7 +23,11 @@ export type StoreEffect =
       readonly key: Uint8Array;
       readonly done: (error: DiskError | null, value?: Uint8Array | undefined) => void;
     }
-  | { readonly kind: 'openView'; readonly done: (error: DiskError | null, view?: StoreView) => void }
+  | {
+      readonly kind: 'openView';
+      readonly scope?: ViewScope | undefined;
+      readonly done: (error: DiskError | null, view?: StoreView) => void;
+    }
   | ({
       readonly kind: 'readView';
       readonly view: StoreView;

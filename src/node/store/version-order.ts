@@ -1,0 +1,148 @@
+/**
+ * Repairs a store that Ringkeep 0.1.0 wrote, once, before LevelDB opens it and can compact.
+ *
+ * LevelDB 1.20 has a defect (google/leveldb issue 320). While a snapshot is open, a compaction can split the versions of
+ * a key between two neighbouring tables of a level. A later compaction may move only the newer version down, so that
+ * the older one shadows it. Version 0.1.0 took snapshots, so its stores can have both states: *split* and *stale* keys.
+ *
+ * The repair copies the newest version of each such key into a new table in level 0. Without snapshots, that copy
+ * replaces every older version that it meets on its way down, and it cannot pass one. docs/internals/store.md has more.
+ * INVARIANT: the repair only adds tables, and takes effect when CURRENT is replaced. After a crash it runs again.
+ */
+import { keyAfter, NO_BYTES } from '../../common/bytes.ts';
+import {
+  checkNamed,
+  emptyList,
+  encodeBlock,
+  encodeTable,
+  highestNumber,
+  installManifest,
+  type StoreFiles,
+  TAG_BYTES,
+  type TableEntry,
+  type TableParts,
+  tableName,
+  taggedKey,
+} from '../../common/tables/index.ts';
+import { BlockCache, BlockLoader } from './block-cache.ts';
+import type { Inspected } from './inspection.ts';
+import type { LevelStoreOptions } from './options.ts';
+import { type Version, visitKeys } from './runs.ts';
+import { openTableSet, type TableSet } from './table-set.ts';
+
+/** What the check of a store found. All stale and split keys were repaired. */
+export interface VersionRepair {
+  /** Keys that were examined, deleted ones included. */
+  readonly keys: number;
+  /** Keys for which a get returned an older version. */
+  readonly staleKeys: number;
+  /** Keys that a later compaction could have made stale. */
+  readonly splitKeys: number;
+  readonly ms: number;
+}
+
+type RepairOptions = Pick<LevelStoreOptions, 'onVersionCheck' | 'tableBytesMax'>;
+
+/** Finds the stale and split keys of a set of tables, and writes their newest versions into new tables. */
+class Repair {
+  readonly counts = { keys: 0, staleKeys: 0, splitKeys: 0 };
+  readonly added: TableEntry[] = [];
+  readonly parts: Map<number, TableParts>;
+  /** The last sequence number and the last file number that are in use. */
+  sequence: number;
+  number: number;
+  readonly #files: StoreFiles;
+  readonly #tables: TableSet;
+  /** The split keys that the scan has not passed yet, the next one last. */
+  readonly #split: { layer: number; key: Buffer }[];
+  /** The tagged keys and the values of the next table. */
+  #rows: [Buffer, Buffer][] = [];
+  #rowBytes = 0;
+
+  constructor(files: StoreFiles, tables: TableSet, { list, parts }: Inspected) {
+    this.#files = files;
+    this.#tables = tables;
+    this.#split = tables.splitKeys().sort((a, b) => Buffer.compare(b.key, a.key));
+    this.parts = new Map(parts);
+    this.sequence = list.sequence;
+    this.number = highestNumber(files.list(), list);
+  }
+
+  /** Scans all keys, and pauses to write a table whenever the copies reach `tableBytesMax`. */
+  async run(tableBytesMax: number): Promise<void> {
+    const ends = this.#tables.list.tables.map(({ largest }) => keyAfter(largest.subarray(0, -TAG_BYTES)));
+    const to = ends.reduce((a, b) => (Buffer.compare(a, b) > 0 ? a : b));
+    for (let from: Uint8Array | null = NO_BYTES; from !== null; ) {
+      const runs = this.#tables.runs({ from, to, reverse: false });
+      from = null;
+      await visitKeys(runs, false, (visible, newest) => {
+        this.#examine(visible, newest);
+        if (this.#rowBytes < tableBytesMax) return true;
+        from = keyAfter(visible.key());
+        return false;
+      });
+      if (this.#rows.length > 0) await this.#writeTable();
+    }
+  }
+
+  #examine(visible: Version, newest: Version): void {
+    this.counts.keys++;
+    const isSplit = this.#isSplit(visible);
+    if (newest.sequence > visible.sequence) this.counts.staleKeys++;
+    else if (isSplit) this.counts.splitKeys++;
+    else return;
+    const key = taggedKey(newest.key(), ++this.sequence, newest.isDeletion);
+    const value = newest.isDeletion ? Buffer.alloc(0) : Buffer.from(newest.value());
+    this.#rows.push([key, value]);
+    this.#rowBytes += key.length + value.length;
+  }
+
+  /** Only a split in the visible version's layer matters: one further down is shadowed until a compaction removes it. */
+  #isSplit(visible: Version): boolean {
+    let isSplit = false;
+    while (this.#split.length > 0 && visible.hasKey(this.#split.at(-1)!.key))
+      if (this.#split.pop()!.layer === visible.layer) isSplit = true;
+    return isSplit;
+  }
+
+  async #writeTable(): Promise<void> {
+    const rows = this.#rows;
+    this.#rows = [];
+    this.#rowBytes = 0;
+    const bytes = encodeTable(rows.map((row) => ({ stored: encodeBlock([row]), last: row[0] })));
+    const bounds = { smallest: rows[0]![0], largest: rows.at(-1)![0] };
+    const entry = { number: ++this.number, level: 0, bytes: bytes.length, ...bounds };
+    await this.#files.replace(tableName(entry), bytes);
+    this.parts.set(entry.number, await checkNamed(this.#files, entry));
+    this.added.push(entry);
+  }
+}
+
+/**
+ * Checks and repairs the order of versions, unless the store is known to be ordered. Resolves with the directory as
+ * LevelDB may open it, and with what was found. Rejects with DiskError.
+ */
+export async function repairVersionOrder(
+  files: StoreFiles,
+  found: Inspected,
+  options: RepairOptions,
+): Promise<{ inspected: Inspected; repair: VersionRepair | null }> {
+  if (found.isOrdered || found.list.tables.length === 0) return { inspected: found, repair: null };
+  const start = performance.now();
+  // A scan reads each block once, so nothing is cached.
+  const memory = { loader: new BlockLoader(), rows: new BlockCache(0), indexes: new BlockCache(0) };
+  const set = openTableSet(files, found, memory);
+  options.onVersionCheck?.(set.bytes);
+  const work = new Repair(files, set, found);
+  await work.run(options.tableBytesMax).finally(() => set.release());
+  let { list } = found;
+  if (work.added.length > 0) {
+    const tables = [...list.tables, ...work.added];
+    list = { ...emptyList(work.number + 1), log: list.log, sequence: work.sequence, tables };
+    await installManifest(files, list);
+  }
+  return {
+    inspected: { ...found, list, parts: work.parts, isOrdered: true },
+    repair: { ...work.counts, ms: performance.now() - start },
+  };
+}
