@@ -3,7 +3,7 @@
  * all of its processes are killed, and beside them manifest.json, what must be read from them for ever after. Later builds have to start
  * on it (test/crash/golden.test.ts).
  *
- *     npm run build && node scripts/make-golden.mjs
+ *     npm run build && node scripts/golden/make-format.mjs
  *
  * Run it once for each number of the data format (FORMAT_VERSION in src/node/meta/format.ts), when that has been raised, and commit what it
  * writes; the directories of earlier numbers stay as they are, and it refuses to replace one. It speaks the lowest protocol version of
@@ -13,22 +13,12 @@
  * Nodes checkpoint often, so that there are tables and dropped heads of logs; what is written last is in the write-ahead logs alone, and
  * has to be replayed. Left out is the retry of a write with an idempotency key: it is kept for 24 hours, and the directory for years.
  */
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { existsSync } from 'node:fs';
-import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { fileURLToPath } from 'node:url';
-import { gzipSync } from 'node:zlib';
-import { connect } from '../dist/client/index.js';
-import { PROTOCOL_MIN, TTL_MS_MAX } from '../dist/common/limits.js';
-import { FORMAT_VERSION } from '../dist/node/format.js';
+import { connect } from '../../dist/client/index.js';
+import { PROTOCOL_MIN, TTL_MS_MAX } from '../../dist/common/limits.js';
+import { FORMAT_VERSION } from '../../dist/node/meta/format.js';
+import { GoldenCluster, ROOT } from './cluster.mjs';
 
-const ROOT = fileURLToPath(new URL('..', import.meta.url));
-const NODES = ['n1', 'n2', 'n3'];
-const PARTITIONS = 4;
 const SMALL = [
   '--checkpoint-bytes',
   '65536',
@@ -37,43 +27,10 @@ const SMALL = [
   '--wal-retention-bytes',
   '65536',
 ];
-const LEFT_OUT = /^(?:lock|LOCK|LOG|LOG\.old|RESERVE)$/;
 const FILL = 300;
 const FILL_ROUNDS = 3;
 /** Longer than two looks at the size of the log: what was written is in tables by then. */
 const CHECKPOINT_MS = 2_500;
-
-const target = join(ROOT, 'test/golden', `format-${FORMAT_VERSION}`);
-const scratch = await mkdtemp(join(tmpdir(), 'ringkeep-golden-'));
-const children = [];
-
-/** Starts a process of the cluster; resolves with its address. */
-async function start(name, args) {
-  const common = [
-    '--data',
-    join(scratch, name),
-    '--listen',
-    '127.0.0.1:0',
-    '--protocol-max',
-    `${PROTOCOL_MIN}`,
-  ];
-  const child = spawn(process.execPath, [join(ROOT, 'bin/ringkeep.js'), ...args, ...common, '--json'], {
-    stdio: ['ignore', 'pipe', 'ignore'],
-  });
-  children.push(child);
-  let text = '';
-  for await (const chunk of child.stdout.iterator({ destroyOnReturn: false })) {
-    text += chunk;
-    if (text.includes('\n')) return JSON.parse(text.split('\n')[0]).address;
-  }
-  throw new Error(`${name} ended before it was ready`);
-}
-
-async function killAll() {
-  const running = children.filter(({ exitCode, signalCode }) => exitCode === null && signalCode === null);
-  for (const child of running) child.kill('SIGKILL');
-  await Promise.all(running.map((child) => once(child, 'exit')));
-}
 
 /** Entries of the manifest: how each is read, and what comes back. */
 const entries = [];
@@ -212,38 +169,14 @@ async function putTail(db) {
   note(db, 'fraction', { absent: true });
 }
 
-async function filesBelow(folder) {
-  const found = await readdir(join(scratch, folder), { withFileTypes: true });
-  const lists = found.map((entry) => {
-    const path = join(folder, entry.name);
-    if (LEFT_OUT.test(entry.name)) return [];
-    return entry.isDirectory() ? filesBelow(path) : [path];
-  });
-  return (await Promise.all(lists)).flat();
-}
-
-async function pack() {
-  let bytes = 0;
-  const files = (await Promise.all(['router', ...NODES].map(filesBelow))).flat();
-  for (const file of files) {
-    const packed = gzipSync(await readFile(join(scratch, file)), { level: 9 });
-    const path = join(target, `${file}.gz`);
-    await mkdir(dirname(path), { recursive: true });
-    await writeFile(path, packed);
-    bytes += packed.length;
-  }
-  const manifest = { format: FORMAT_VERSION, protocol: PROTOCOL_MIN, partitions: PARTITIONS, nodes: NODES };
-  const lines = entries.map((entry) => `    ${JSON.stringify(entry)}`);
-  const head = JSON.stringify(manifest, null, 2).slice(0, -2);
-  await writeFile(join(target, 'manifest.json'), `${head},\n  "entries": [\n${lines.join(',\n')}\n  ]\n}\n`);
-  console.log(`${files.length} files, ${(bytes / 1024).toFixed(0)} KiB, ${entries.length} keys: ${target}`);
-}
-
-async function makeCluster() {
-  const cluster = ['--initial-nodes', `${NODES.length}`, '--partitions', `${PARTITIONS}`];
-  const router = await start('router', ['router', ...cluster]);
-  await Promise.all(NODES.map((name) => start(name, ['node', '--id', name, '--router', router, ...SMALL])));
-  const db = connect(`ringkeep://${router}`);
+const cluster = new GoldenCluster(`format-${FORMAT_VERSION}`, {
+  checkout: ROOT,
+  protocol: PROTOCOL_MIN,
+  partitions: 4,
+  nodeFlags: SMALL,
+});
+await cluster.make(async () => {
+  const db = connect(await cluster.start());
   await db.ready({ timeoutMs: 30_000 });
   const spaces = {
     texts: db.keyspace('texts', { codec: 'string' }),
@@ -256,15 +189,7 @@ async function makeCluster() {
   await fill(db);
   await delay(CHECKPOINT_MS);
   await putTail(db);
-  await killAll();
+  await cluster.stop('SIGKILL');
   db.destroy();
-}
-
-if (existsSync(target)) throw new Error(`${target} is there: a directory of a format stays as it was made`);
-try {
-  await makeCluster();
-  await pack();
-} finally {
-  await killAll();
-  await rm(scratch, { recursive: true, force: true });
-}
+  return { format: FORMAT_VERSION, entries };
+});

@@ -44,6 +44,24 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     test: 'finds damage below the checkpoint while it runs',
   },
   {
+    name: 'a view takes a snapshot from LevelDB',
+    breaks: ['G1', 'G2'],
+    edits: [{ in: 'LevelStore.openView', first: 'this.#database.snapshot()' }],
+    test: 'retains only the tables that it was opened with',
+  },
+  {
+    name: 'split keys of an earlier build are not repaired',
+    breaks: ['G1'],
+    edits: [{ in: 'TableSet.splitKeys', returns: '[]' }],
+    test: 'stays right through later compactions',
+  },
+  {
+    name: 'a revoked view retains its tables',
+    breaks: ['G9'],
+    edits: [{ in: 'OpenViews.revoke', returns: 'void (view.isRevoked = true)' }],
+    test: 'when their tables exceed the cap',
+  },
+  {
     name: 'deduplication is lost in a snapshot',
     breaks: ['G4', 11],
     edits: [

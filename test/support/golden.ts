@@ -1,5 +1,5 @@
 /**
- * The golden data directories of test/golden (scripts/make-golden.mjs): unpacks one into the directory of a cluster, which listens
+ * The golden data directories of test/golden (scripts/golden/): unpacks one into the directory of a cluster, which listens
  * elsewhere than the one that made it, and holds what is read from it against its manifest.
  */
 import { readdirSync, readFileSync } from 'node:fs';
@@ -40,15 +40,17 @@ export interface Golden {
   readonly entries: readonly GoldenEntry[];
 }
 
-/** Returns every golden directory that there is, by format number. */
+/** Returns the golden directory with this name. */
+export function goldenDirectory(name: string): Golden {
+  const folder = join(FOLDER, name);
+  const text = readFileSync(join(folder, 'manifest.json'), 'utf8');
+  return { ...(JSON.parse(text) as Omit<Golden, 'folder'>), folder };
+}
+
+/** Returns the golden directory of every data format, by format number. */
 export function goldenDirectories(): Golden[] {
   const names = readdirSync(FOLDER).filter((name) => /^format-\d+$/.test(name));
-  const all = names.map((name): Golden => {
-    const folder = join(FOLDER, name);
-    const text = readFileSync(join(folder, 'manifest.json'), 'utf8');
-    return { ...(JSON.parse(text) as Omit<Golden, 'folder'>), folder };
-  });
-  return all.sort((a, b) => a.format - b.format);
+  return names.map(goldenDirectory).sort((a, b) => a.format - b.format);
 }
 
 /** Unpacks the directories of its processes below `directory`. Returns the paths of the files, as they are named there. */

@@ -1,0 +1,116 @@
+/** A router and three nodes in a temporary directory, from which the scripts in this folder make golden directories. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync, mkdtempSync } from 'node:fs';
+import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { gzipSync } from 'node:zlib';
+
+export const ROOT = fileURLToPath(new URL('../..', import.meta.url));
+export const NODES = ['n1', 'n2', 'n3'];
+/** Locks, LevelDB's text log, and the WAL's reserve of zeroes. A start creates them again. */
+const LEFT_OUT = /^(?:lock|LOCK|LOG|LOG\.old|RESERVE)$/;
+
+export class GoldenCluster {
+  directory = mkdtempSync(join(tmpdir(), 'ringkeep-golden-'));
+  #target;
+  #options;
+  #children = [];
+
+  /**
+   * `name` is the folder below test/golden, which must not exist. `options` has the built `checkout` that runs the
+   * cluster, the `protocol` version that it speaks, the number of `partitions`, and `nodeFlags`.
+   */
+  constructor(name, options) {
+    this.#target = join(ROOT, 'test/golden', name);
+    this.#options = options;
+  }
+
+  /** Runs `fill`, which resolves with the fields of the manifest, and then stores the directories and the manifest. */
+  async make(fill) {
+    try {
+      if (existsSync(this.#target))
+        throw new Error(`${this.#target} exists: a golden directory is never replaced`);
+      await this.#pack(await fill());
+    } finally {
+      await this.stop('SIGKILL');
+      await rm(this.directory, { recursive: true, force: true });
+    }
+  }
+
+  /** Starts all processes, and resolves with the cluster's URL. */
+  async start() {
+    const { partitions, nodeFlags } = this.#options;
+    const shape = ['--initial-nodes', `${NODES.length}`, '--partitions', `${partitions}`];
+    const router = await this.#startProcess('router', ['router', ...shape]);
+    await Promise.all(
+      NODES.map((name) => this.#startProcess(name, ['node', '--id', name, '--router', router, ...nodeFlags])),
+    );
+    return `ringkeep://${router}`;
+  }
+
+  /** Sends a signal to all processes, and waits until they have exited. */
+  async stop(signal) {
+    const running = this.#children.filter(
+      ({ exitCode, signalCode }) => exitCode === null && signalCode === null,
+    );
+    for (const child of running) child.kill(signal);
+    await Promise.all(running.map((child) => once(child, 'exit')));
+  }
+
+  async #startProcess(name, args) {
+    const { checkout, protocol } = this.#options;
+    const place = ['--data', join(this.directory, name), '--listen', '127.0.0.1:0'];
+    const command = [
+      join(checkout, 'bin/ringkeep.js'),
+      ...args,
+      ...place,
+      '--protocol-max',
+      `${protocol}`,
+      '--json',
+    ];
+    const child = spawn(process.execPath, command, { stdio: ['ignore', 'pipe', 'ignore'] });
+    this.#children.push(child);
+    let text = '';
+    for await (const chunk of child.stdout.iterator({ destroyOnReturn: false })) {
+      text += chunk;
+      if (text.includes('\n')) return JSON.parse(text.split('\n')[0]).address;
+    }
+    throw new Error(`${name} ended before it was ready`);
+  }
+
+  async #filesBelow(folder) {
+    const found = await readdir(join(this.directory, folder), { withFileTypes: true });
+    const lists = found.map((entry) => {
+      const path = join(folder, entry.name);
+      if (LEFT_OUT.test(entry.name)) return [];
+      return entry.isDirectory() ? this.#filesBelow(path) : [path];
+    });
+    return (await Promise.all(lists)).flat();
+  }
+
+  /** Compresses every file by itself. */
+  async #pack({ format, entries }) {
+    let bytes = 0;
+    const files = (await Promise.all(['router', ...NODES].map((name) => this.#filesBelow(name)))).flat();
+    for (const file of files) {
+      const packed = gzipSync(await readFile(join(this.directory, file)), { level: 9 });
+      const path = join(this.#target, `${file}.gz`);
+      await mkdir(dirname(path), { recursive: true });
+      await writeFile(path, packed);
+      bytes += packed.length;
+    }
+    const { protocol, partitions } = this.#options;
+    const head = JSON.stringify({ format, protocol, partitions, nodes: NODES }, null, 2).slice(0, -2);
+    const lines = entries.map((entry) => `    ${JSON.stringify(entry)}`);
+    await writeFile(
+      join(this.#target, 'manifest.json'),
+      `${head},\n  "entries": [\n${lines.join(',\n')}\n  ]\n}\n`,
+    );
+    console.log(
+      `${files.length} files, ${(bytes / 1024).toFixed(0)} KiB, ${entries.length} keys: ${this.#target}`,
+    );
+  }
+}

@@ -1,0 +1,13 @@
+/** A short run of the real store against its model. `npm run test:store` runs more and longer seeds. */
+import { expect, it } from 'vitest';
+import { runStoreSeed } from './run.ts';
+
+// Seed 3 has a cap on views, and seed 1 has none.
+it.each([1, 3])(
+  'shows exactly what was written, through compactions, open views, syncs and crashes (seed %i)',
+  { timeout: 900_000 },
+  async (seed) => {
+    const crashes = await runStoreSeed(seed, 100);
+    expect(crashes).toBeGreaterThan(0);
+  },
+);
