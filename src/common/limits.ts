@@ -92,8 +92,8 @@ export const READ_VIEW_IDLE_MS = 60_000;
 /** Memory that a node's read views, scrubs and snapshots may retain together. One view retains one to three memtables. */
 export const VIEW_MEMORY_BYTES_MAX = 192 * 1024 * 1024;
 /**
- * Disk space that they may retain together. A larger store allows its own size instead, so that a partition of any size
- * can be scrubbed or moved under load. Neither may exceed the free space beyond `DISK_RESERVE_BYTES`.
+ * Disk space that they may retain together. A larger store allows its own size instead, so that large partitions can be
+ * scrubbed and moved under load. A disk that runs short lowers the cap: see src/node/store/views.ts.
  */
 export const VIEW_DISK_BYTES = 1024 * 1024 * 1024;
 /**

@@ -56,10 +56,10 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     test: 'stays right through later compactions',
   },
   {
-    name: 'a revoked view retains its tables',
+    name: 'a view that has ended retains its tables',
     breaks: ['G9'],
-    edits: [{ in: 'OpenViews.revoke', returns: 'void (view.isRevoked = true)' }],
-    test: 'when their tables exceed the cap',
+    edits: [{ in: 'OpenViews.close', first: 'view.state = null' }],
+    test: 'after a read in progress',
   },
   {
     name: 'deduplication is lost in a snapshot',

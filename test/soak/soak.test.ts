@@ -162,7 +162,7 @@ it('returns every key as it was last written, through scrubs, views, moves and k
   const last = await runCommand(['scrub', '--url', cluster.url], { timeoutMs: HANG_MS });
   expect(last.status, last.stdout).toBe(0);
   for (const node of cluster.nodes) expect(await node.logged('replica_damaged'), node.name).toEqual([]);
-  const { bytes, viewReads, moves, kills } = soak.counts;
+  const { bytes, viewReads, scrubs, moves, kills } = soak.counts;
   expect(bytes).toBeGreaterThanOrEqual(BYTES);
-  expect(Math.min(viewReads, moves, kills)).toBeGreaterThan(0);
+  expect(Math.min(viewReads, scrubs, moves, kills)).toBeGreaterThan(0);
 }, 3_600_000);

@@ -15,6 +15,7 @@ import { bytesOf, KEY_COUNT, KEYS_PER_GROUP, keyOf, Model, type Step, stepOf } f
 /** Every batch writes its step's number under this key, which sorts behind all others. */
 const STEP_KEY = Buffer.from('step');
 const VIEWS_MAX = 4;
+const PURPOSES = ['readView', 'scrub', 'snapshot'] as const;
 /** The mean number of steps between two events of each kind. */
 const EVERY = { view: 60, page: 8, largeKeys: 40, sync: 80, reopen: 900, crash: 600 };
 
@@ -52,6 +53,8 @@ class Driver {
   #store: StoreModule.LevelStore;
   readonly #model: Model;
   readonly #random: Random = createRandom(order.seed * 1_000 + order.life);
+  /** For the limits of pages. A revocation changes how many are read, which must not shift the other choices. */
+  readonly #paging: Random = createRandom(order.seed);
   #views: OpenView[] = [];
   /** Calls that have been made and have not finished. */
   #pending: Promise<unknown>[] = [];
@@ -103,7 +106,8 @@ class Driver {
     batch.push({ key: STEP_KEY, value: Buffer.from(`${this.#model.step}`) });
     this.#pending.push(call((done) => store.write(batch, done)));
     if (this.#views.length === 0 || this.#happens('view')) this.#openView();
-    if (this.#happens('crash')) await this.#crashSoon();
+    const isFirstCrashDue = order.life === 0 && this.#model.writtenBytes > 0.75 * order.bytes;
+    if (this.#happens('crash') || isFirstCrashDue) await this.#crashSoon();
   }
 
   #crashSoon(): Promise<never> {
@@ -121,8 +125,8 @@ class Driver {
     const isWhole = this.#random.integer(2) === 0;
     const from = isWhole ? 0 : this.#random.integer(KEY_COUNT - 1);
     const to = isWhole ? KEY_COUNT : from + 1 + this.#random.integer(KEY_COUNT - from);
-    const owner = this.#random.integer(2) === 0 ? 'client' : 'maintenance';
-    const scope = { range: { from: keyOf(from), to: keyOf(to) }, owner } as const;
+    const purpose = PURPOSES[this.#random.integer(PURPOSES.length)]!;
+    const scope = { range: { from: keyOf(from), to: keyOf(to) }, purpose };
     const opened = call<StoreModule.StoreView>((done) => this.#store.openView(done, scope));
     this.#pending.push(opened.then((view) => this.#views.push({ view, model, from, to })));
   }
@@ -201,12 +205,12 @@ class Driver {
     from: number,
     to: number,
   ): Promise<void> {
-    const reverse = this.#random.integer(2) === 0;
+    const reverse = this.#paging.integer(2) === 0;
     const indexes = Array.from({ length: to - from }, (_, at) => (reverse ? to - 1 - at : from + at));
     const expected = indexes.filter((index) => model.get(index) !== null);
     let range = { from: keyOf(from), to: keyOf(to) };
     for (let count = 0; ; ) {
-      const limits = { bytesMax: 1 + this.#random.integer(1 << 20), rowsMax: 1 + this.#random.integer(500) };
+      const limits = { bytesMax: 1 + this.#paging.integer(1 << 20), rowsMax: 1 + this.#paging.integer(500) };
       const { rows, more } = await read({ ...range, ...limits, reverse });
       for (const { key, value } of rows) {
         const index = expected[count++] ?? -1;

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { Level } from 'level';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { NodeDisk } from '../../src/common/disk/node-disk.ts';
-import { decodeChecked, encodeChecked, StoreFiles } from '../../src/common/tables/index.ts';
+import { decodeChecked, encodeChecked, StoreFiles, tableName } from '../../src/common/tables/index.ts';
 import { decodeValue, rowKey, storeKey, TABLE_VALUES, userKey } from '../../src/node/core/state/layout.ts';
 import { type LevelStore, type LevelStoreOptions, openLevelStore } from '../../src/node/store/index.ts';
 import { call, temporaryDirectory } from '../contract/callbacks.ts';
@@ -104,6 +104,18 @@ describe('a store of version 0.1.0', () => {
     const directory = await Directory.unpack();
     const found = await directory.open({ tableBytesMax: 1 });
     expect(found).toMatchObject({ repair: { staleKeys: 2, splitKeys: 2 }, gets: REPAIRED });
+    expect(await directory.compact()).toEqual(REPAIRED);
+  });
+
+  it('is repaired in the same opening as a damaged table', async () => {
+    const directory = await Directory.unpack();
+    const [table] = decodeChecked(readFileSync(join(directory.store, 'CHECKED'))).tables;
+    const path = join(directory.store, tableName(table!));
+    // Without its footer, a table is rebuilt with all its rows.
+    writeFileSync(path, readFileSync(path).fill(0, table!.bytes - 8));
+    const found = await directory.open({ mends: true });
+    expect(found).toMatchObject({ repair: { staleKeys: 2, splitKeys: 2 }, gets: REPAIRED });
+    expect(await directory.compact()).toEqual(REPAIRED);
   });
 
   it('is repaired after a crash at any step of the repair', async () => {
@@ -127,6 +139,7 @@ describe('a store of version 0.1.0', () => {
       rmSync(directory.store, { recursive: true });
       cpSync(copy, directory.store, { recursive: true });
       expect((await directory.open()).gets, copy).toEqual(REPAIRED);
+      expect(await directory.compact(), copy).toEqual(REPAIRED);
     }
   });
 

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { Level } from 'level';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { NodeDisk } from '../../src/common/disk/node-disk.ts';
+import { OpenFile } from '../../src/common/tables/index.ts';
 import {
   type LevelStore,
   type LevelStoreOptions,
@@ -60,18 +61,18 @@ class Fixture {
     await this.sync();
   }
 
-  view(prefix: string, owner: ViewScope['owner'] = 'client'): Promise<StoreView> {
-    return call((done) => this.store.openView(done, { range: rangeOf(prefix), owner }));
+  view(prefix: string, purpose: ViewScope['purpose'] = 'readView'): Promise<StoreView> {
+    return call((done) => this.store.openView(done, { range: rangeOf(prefix), purpose }));
   }
 
   /** Opens one view after each of several rounds, and replaces the last round too. */
-  async viewsOfRounds(owners: readonly ViewScope['owner'][]): Promise<StoreView[]> {
+  async viewsOfRounds(purposes: readonly ViewScope['purpose'][]): Promise<StoreView[]> {
     const views: StoreView[] = [];
-    for (const [round, owner] of owners.entries()) {
+    for (const [round, purpose] of purposes.entries()) {
       await this.replace('a', round);
-      views.push(await this.view('a', owner));
+      views.push(await this.view('a', purpose));
     }
-    await this.replace('a', owners.length);
+    await this.replace('a', purposes.length);
     return views;
   }
 }
@@ -106,6 +107,30 @@ describe('an open view', () => {
     expect(fixture.store.stats()).toMatchObject({ views: 0, viewDiskBytes: 0, oldestViewMs: 0 });
   });
 
+  it.each(['closed', 'revoked'])(
+    'gives its files back when it is %s, after a read in progress',
+    async (end) => {
+      const space = { freeBytes: 100 * MIB, reserveBytes: 0 };
+      const fixture = await Fixture.open({ diskSpace: () => space });
+      const [view] = await fixture.viewsOfRounds(['readView']);
+      const { viewDiskBytes } = fixture.store.stats();
+      const { close } = OpenFile.prototype;
+      let freedBytes = 0;
+      vi.spyOn(OpenFile.prototype, 'close').mockImplementation(function (this: OpenFile) {
+        const { nlink, size } = this.stat();
+        if (nlink === 0) freedBytes += size;
+        close.call(this);
+      });
+      onTestFinished(() => void vi.restoreAllMocks());
+      const round = roundIn(view!);
+      if (end === 'closed') view!.close();
+      else space.freeBytes = 0;
+      await fixture.sync();
+      expect([await round, view!.isRevoked]).toEqual([0, end === 'revoked']);
+      expect([freedBytes, mebibytes(freedBytes)]).toEqual([viewDiskBytes, 2]);
+    },
+  );
+
   it('retains no table outside its range', async () => {
     const fixture = await Fixture.open();
     for (const prefix of ['a', 'b']) await fixture.replace(prefix, 0);
@@ -132,7 +157,7 @@ describe('an open view', () => {
     onTestFinished(() => void vi.restoreAllMocks());
     const { store } = fixture;
     const { from, to } = rangeOf('a');
-    await roundsIn(await fixture.viewsOfRounds(['client']));
+    await roundsIn(await fixture.viewsOfRounds(['readView']));
     await call((done) => store.get(from, done));
     await call((done) => store.getMany([from], done));
     await call((done) => store.clear(from, to, done));
@@ -143,7 +168,7 @@ describe('an open view', () => {
 describe('views that retain too much', () => {
   it('are revoked from the oldest on, when their tables exceed the cap', async () => {
     const fixture = await Fixture.open({ viewDiskBytes: 5 * MIB });
-    const views = await fixture.viewsOfRounds(['client', 'client', 'client', 'client']);
+    const views = await fixture.viewsOfRounds(['readView', 'readView', 'readView', 'readView']);
     expect(await roundsIn(views)).toEqual(['ESTALE', 'ESTALE', 2, 3]);
     expect(views.map(({ isRevoked }) => isRevoked)).toEqual([true, true, false, false]);
     const { viewDiskBytes, revokedViews } = fixture.store.stats();
@@ -170,25 +195,48 @@ describe('views that retain too much', () => {
     expect(await roundsIn(views)).toEqual([0, 0, 0]);
   });
 
-  it('leave the oldest scrubs and snapshots running', async () => {
+  it('leave snapshots running before scrubs, and the oldest of these before read views', async () => {
     const fixture = await Fixture.open({ viewDiskBytes: 5 * MIB });
-    const views = await fixture.viewsOfRounds(['maintenance', 'maintenance', 'maintenance', 'client']);
-    expect(await roundsIn(views)).toEqual([0, 1, 'ESTALE', 'ESTALE']);
+    const views = await fixture.viewsOfRounds(['scrub', 'scrub', 'snapshot', 'readView']);
+    expect(await roundsIn(views)).toEqual([0, 'ESTALE', 2, 'ESTALE']);
   });
 
-  it('may always retain as much as the store holds, unless the disk runs short', async () => {
-    let spareBytes = 100 * MIB;
-    const fixture = await Fixture.open({ viewDiskBytes: 0, spareDiskBytes: () => spareBytes });
-    await fixture.replace('b', 0);
-    const views = await fixture.viewsOfRounds(['maintenance']);
-    expect(await roundsIn(views)).toEqual([0]);
-    spareBytes = MIB;
-    await fixture.sync();
-    expect(await roundsIn(views)).toEqual(['ESTALE']);
+  it.each([
+    ['scrub', 13, 11],
+    ['snapshot', 6, 4],
+  ] as const)(
+    'may retain as much as the store holds, until the disk runs short: a %s',
+    async (purpose, enough, short) => {
+      const space = { freeBytes: 100 * MIB, reserveBytes: 10 * MIB };
+      const fixture = await Fixture.open({ viewDiskBytes: 0, diskSpace: () => space });
+      await fixture.replace('b', 0);
+      const views = await fixture.viewsOfRounds([purpose]);
+      const roundsWith = async (freeMiB: number): Promise<unknown[]> => {
+        space.freeBytes = freeMiB * MIB;
+        await fixture.sync();
+        return roundsIn(views);
+      };
+      expect([await roundsWith(enough), await roundsWith(short)]).toEqual([[0], ['ESTALE']]);
+    },
+  );
+
+  it('do not include scrubs, which keep only the recent rows of their own range', async () => {
+    const fixture = await Fixture.open({ viewMemoryBytesMax: 5 * MIB });
+    const views: StoreView[] = [];
+    for (let round = 0; round < 2; round++) {
+      for (const prefix of ['a', 'b', 'c']) await fixture.write(prefix, round);
+      views.push(await fixture.view('a', 'scrub'));
+      await fixture.write('a', 9);
+      await fixture.sync();
+    }
+    expect(await roundsIn(views)).toEqual([0, 1]);
   });
 
   it('do not include a view without a scope', async () => {
-    const fixture = await Fixture.open({ viewMemoryBytesMax: 0, spareDiskBytes: () => 0 });
+    const fixture = await Fixture.open({
+      viewMemoryBytesMax: 0,
+      diskSpace: () => ({ freeBytes: 0, reserveBytes: MIB }),
+    });
     await fixture.write('a', 0);
     const view = await call<StoreView>((done) => fixture.store.openView(done));
     await fixture.replace('a', 1);

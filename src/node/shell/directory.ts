@@ -105,7 +105,7 @@ export class NodeDirectory {
         disk,
         path: STORE,
         mends: true,
-        spareDiskBytes: () => disk.freeBytesSync() - diskReserveBytes,
+        diskSpace: () => ({ freeBytes: disk.freeBytesSync(), reserveBytes: diskReserveBytes }),
         onVersionCheck: (bytes) => this.#log.info('version_check_started', { bytes }),
         ...owner,
         ...turns,

@@ -21,7 +21,7 @@ function openView(store: Store, range: RowRange): Promise<StoreView> {
   return new Promise((resolve, reject) => {
     store.openView((error, view) => (error !== null || view === undefined ? reject(error) : resolve(view)), {
       range,
-      owner: 'client',
+      purpose: 'readView',
     });
   });
 }

@@ -80,11 +80,11 @@ export interface StoreView {
 
 /**
  * Describes a view that may stay open for a long time. The store keeps only `range` readable for it, and revokes it if
- * such views together retain too much. It revokes the views of clients before those of scrubs and snapshots.
+ * such views together retain too much: first the read views of clients, then scrubs, and snapshots last.
  */
 export interface ViewScope {
   readonly range: RowRange;
-  readonly owner: 'client' | 'maintenance';
+  readonly purpose: 'readView' | 'scrub' | 'snapshot';
 }
 
 /** Returns the error of a read from a revoked view. */

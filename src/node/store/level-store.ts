@@ -132,9 +132,9 @@ export async function openLevelStore(
     const found = await inspect(files, settings.mends === true);
     const { list, mended, lost } = found;
     const ms = performance.now() - start;
+    for (const name of listLogs(settings).values()) settings.disk.removeSync(`${settings.path}/${name}`);
     const { inspected, repair } = await repairVersionOrder(files, found, settings);
     const checked = { tables: list.tables.length, ms, mended, lost, repair };
-    for (const name of listLogs(settings).values()) settings.disk.removeSync(`${settings.path}/${name}`);
     reader = new StoreReader(files, inspected, settings);
     await reader.tables.keepAll();
     database = await openLevel(directory, { ...settings, cacheBytes: 0 });
@@ -431,7 +431,7 @@ export class LevelStore implements Store {
     for (const { batch } of group) recent.add(batch);
   }
 
-  /** Small ranges wait for no other work, nor for large ones that do: there may be thousands, and every write is checked against each. */
+  /** Small ranges are never deferred, nor queued behind large ones that are: there may be thousands, and every write is checked against each. */
   async #clearInTurn(range: RowRange, deferredUntil: number): Promise<void> {
     const isLarge = await this.#inTurn('small', async () => {
       if ((await this.sizeOf(range.from, range.to)) >= this.#options.reclaimBytesMin) return true;

@@ -47,8 +47,8 @@ export interface LevelStoreOptions extends Numbers<typeof LEVEL_STORE_DEFAULTS> 
   readonly mends?: boolean;
   /** Whether there is work that comes before removals, which cost as much as writing the rows has. */
   readonly isBusy?: () => boolean;
-  /** Returns the free disk space beyond the node's reserve, in bytes. Views never retain more than that. */
-  readonly spareDiskBytes?: () => number;
+  /** Returns the free disk space, and the reserve below which the node refuses writes. Both limit what views retain. */
+  readonly diskSpace?: () => { readonly freeBytes: number; readonly reserveBytes: number };
   /** Called before the one-time check of a store that an earlier build wrote, which reads all of its `bytes`. */
   readonly onVersionCheck?: (bytes: number) => void;
   /** Told once of damage that is met while it is open, before any call fails for it. Opening it again mends it. */

@@ -94,7 +94,11 @@ export class StoreReader {
   async follow(): Promise<void> {
     if (this.#closed.signal.aborted) throw closedError();
     if (this.#damage !== null) throw this.#damage;
-    await this.tables.follow().catch((error: unknown) => this.fail(error));
+    await this.tables.follow().catch((error: unknown) => {
+      // The disk may be full, and views may hold the space that is missing.
+      this.views.enforceCaps();
+      this.fail(error);
+    });
     this.dropRecent(this.tables.set.list.flushed);
   }
 

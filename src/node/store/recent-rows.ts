@@ -8,7 +8,7 @@
 
 import { compareAt, hashOfKey } from '../../common/bytes.ts';
 import { firstNotBefore } from '../../common/tables/index.ts';
-import type { StoreWrite } from './contract.ts';
+import type { RowRange, StoreWrite } from './contract.ts';
 import { DELETED, type RunRange, Versions } from './runs.ts';
 import type { Found } from './table.ts';
 
@@ -83,6 +83,18 @@ export class Slab {
       yield this.#versions(reverse ? rest.subarray(-RUN_ROWS) : rest.subarray(0, RUN_ROWS), newest);
       rest = reverse ? rest.subarray(0, -RUN_ROWS) : rest.subarray(RUN_ROWS);
     }
+  }
+
+  /** Returns the writes to a range whose sequence numbers are at most `newest`, in the order in which they were made. */
+  writesTo({ from, to }: RowRange, newest: number): StoreWrite[] {
+    const writes: StoreWrite[] = [];
+    const rows = Math.min(this.#rows, newest - this.#firstSequence + 1);
+    for (let row = 0; row < rows; row++) {
+      if (this.#compare(row, from) < 0 || this.#compare(row, to) >= 0) continue;
+      const key = this.#bytes.subarray(this.#starts[2 * row], this.#starts[2 * row + 1]);
+      writes.push({ key, value: this.#value(row) });
+    }
+    return writes;
   }
 
   #versions(rows: Uint16Array, newest: number): Versions {
@@ -192,6 +204,7 @@ export class RecentRows {
 
   /** Checked tables have all writes up to this one. */
   dropUpTo(sequence: number): void {
-    this.slabs = this.slabs.filter((slab) => slab === this.#open || slab.lastSequence > sequence);
+    const kept = this.slabs.filter((slab) => slab === this.#open || slab.lastSequence > sequence);
+    if (kept.length < this.slabs.length) this.slabs = kept;
   }
 }

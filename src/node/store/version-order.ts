@@ -134,7 +134,15 @@ export async function repairVersionOrder(
   const set = openTableSet(files, found, memory);
   options.onVersionCheck?.(set.bytes);
   const work = new Repair(files, set, found);
-  await work.run(options.tableBytesMax).finally(() => set.release());
+  try {
+    await work.run(options.tableBytesMax);
+  } catch (error) {
+    // On a full disk, each attempt would otherwise leave more tables behind.
+    await files.remove(work.added.map((table) => tableName(table)));
+    throw error;
+  } finally {
+    set.release();
+  }
   let { list } = found;
   if (work.added.length > 0) {
     const tables = [...list.tables, ...work.added];

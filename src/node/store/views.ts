@@ -5,9 +5,9 @@
  * INVARIANT: a view never retains anything that was created after it was opened.
  * INVARIANT: after `enforceCaps`, the views with a scope together retain no more than the caps allow.
  */
-import type { ViewScope } from './contract.ts';
+import type { RowRange, ViewScope } from './contract.ts';
 import type { LevelStoreOptions } from './options.ts';
-import type { Slab } from './recent-rows.ts';
+import { RecentRows, type Slab } from './recent-rows.ts';
 import type { Table } from './table.ts';
 import type { TableSet } from './table-set.ts';
 
@@ -26,6 +26,8 @@ export interface View {
   /** Null once the view is closed or revoked. */
   state: StoreState | null;
   isRevoked: boolean;
+  /** True once its slabs are its own copies, which have only the rows of its range. */
+  hasOwnSlabs: boolean;
 }
 
 /** Statistics of the views that have a scope. */
@@ -48,7 +50,7 @@ export const NO_VIEWS: ViewFigures = {
   revokedViews: 0,
 };
 
-type ViewOptions = Pick<LevelStoreOptions, 'viewMemoryBytesMax' | 'viewDiskBytes' | 'spareDiskBytes'>;
+type ViewOptions = Pick<LevelStoreOptions, 'viewMemoryBytesMax' | 'viewDiskBytes' | 'diskSpace'>;
 
 /** Slabs and tables that only views retain, with their sizes. */
 interface Retained {
@@ -68,6 +70,13 @@ function retainedBy(state: StoreState, counted: ReadonlySet<Slab | Table>): Reta
   };
 }
 
+/** Returns a state that shows the same within a range, and whose slabs have no other rows. */
+function withOwnSlabs({ tables, slabs, sequence }: StoreState, range: RowRange): StoreState {
+  const copy = new RecentRows(0);
+  for (const slab of slabs.toReversed()) copy.add(slab.writesTo(range, sequence));
+  return { tables, slabs: copy.slabs, sequence: copy.sequence };
+}
+
 /** Opens, closes and revokes the views of one store. */
 export class OpenViews {
   readonly #options: ViewOptions;
@@ -77,6 +86,8 @@ export class OpenViews {
   #memoryBytes = 0;
   #diskBytes = 0;
   #revoked = 0;
+  /** The store's state at the last count; null if a counted view has ended since. */
+  #countedAt: StoreState | null = null;
 
   /** `current` returns the state that the store itself reads. */
   constructor(options: ViewOptions, current: () => StoreState) {
@@ -92,7 +103,7 @@ export class OpenViews {
       slabs,
       sequence,
     };
-    const view = { scope, openedAt: performance.now(), state, isRevoked: false };
+    const view = { scope, openedAt: performance.now(), state, isRevoked: false, hasOwnSlabs: false };
     this.#views.add(view);
     return view;
   }
@@ -100,6 +111,7 @@ export class OpenViews {
   /** Releases what a view retains, unless that has happened already. A read in progress still finishes. */
   close(view: View): void {
     this.#views.delete(view);
+    if (view.scope !== undefined) this.#countedAt = null;
     view.state?.tables.release();
     view.state = null;
   }
@@ -109,29 +121,34 @@ export class OpenViews {
   }
 
   /**
-   * Recounts what views retain, and revokes those that do not fit. Scrubs and snapshots are admitted first, the oldest
-   * first, so that neither clients nor each other can keep them from finishing. Clients' views follow, the newest first.
+   * Recounts what views retain, and revokes those that do not fit. Snapshots are admitted first and scrubs next, each from
+   * the oldest on, so that later ones cannot keep them from finishing. Read views follow, from the newest on.
    */
   enforceCaps(): void {
-    const admitted = [...this.#ownedBy('maintenance'), ...this.#ownedBy('client').reverse()];
-    const diskBytesMax = admitted.length === 0 ? 0 : this.#diskBytesMax();
-    this.#memoryBytes = 0;
-    this.#diskBytes = 0;
-    if (admitted.length === 0) return;
-    const counted = new Set(retainedBy(this.#current(), new Set()).parts);
-    for (const view of admitted) {
-      const { parts, memoryBytes, diskBytes } = retainedBy(view.state!, counted);
-      const fits =
-        this.#memoryBytes + memoryBytes <= this.#options.viewMemoryBytesMax &&
-        this.#diskBytes + diskBytes <= diskBytesMax;
-      if (!fits) {
-        this.#revoke(view);
-        continue;
-      }
-      for (const part of parts) counted.add(part);
-      this.#memoryBytes += memoryBytes;
-      this.#diskBytes += diskBytes;
+    const scoped = [...this.#views].filter(({ scope }) => scope !== undefined);
+    const of = (purpose: ViewScope['purpose']): View[] =>
+      scoped.filter(({ scope }) => scope!.purpose === purpose);
+    if (scoped.length === 0) {
+      [this.#memoryBytes, this.#diskBytes] = [0, 0];
+      return;
     }
+    const current = this.#current();
+    const caps = this.#diskCaps(current, of('snapshot')[0]);
+    const isUnchanged = this.#countedAt?.tables === current.tables && this.#countedAt.slabs === current.slabs;
+    if (isUnchanged && this.#diskBytes <= caps.others) return;
+    [this.#memoryBytes, this.#diskBytes] = [0, 0];
+    const counted = new Set(retainedBy(current, new Set()).parts);
+    for (const view of [...of('snapshot'), ...of('scrub')]) {
+      this.#dropOtherRows(view, current);
+      this.#admit(view, counted, view.scope!.purpose === 'snapshot' ? caps.snapshots : caps.others);
+    }
+    let isFull = false;
+    for (const view of of('readView').reverse()) {
+      // Once one does not fit, all older ones end too, except those whose end would free nothing.
+      if (!isFull) isFull = !this.#admit(view, counted, caps.others);
+      else if (retainedBy(view.state!, counted).parts.length > 0) this.#revoke(view);
+    }
+    this.#countedAt = current;
   }
 
   /** Returns the statistics. The sizes are those of the last `enforceCaps`. */
@@ -148,21 +165,49 @@ export class OpenViews {
     };
   }
 
-  #ownedBy(owner: ViewScope['owner']): View[] {
-    return [...this.#views].filter(({ scope }) => scope?.owner === owner);
-  }
-
-  /** Views may take half of the space that would be spare without them, which leaves the other half for writes. */
-  #diskBytesMax(): number {
-    const { viewDiskBytes, spareDiskBytes } = this.#options;
-    const spareWithoutViews = (spareDiskBytes?.() ?? Number.POSITIVE_INFINITY) + this.#diskBytes;
-    const bySize = Math.max(viewDiskBytes, this.#current().tables.bytes);
-    return Math.max(0, Math.min(bySize, spareWithoutViews / 2));
+  /** Counts what a view retains besides the `counted` parts, or revokes it if that does not fit. Returns false then. */
+  #admit(view: View, counted: Set<Slab | Table>, diskBytesMax: number): boolean {
+    const { parts, memoryBytes, diskBytes } = retainedBy(view.state!, counted);
+    const exceedsMemory = this.#memoryBytes + memoryBytes > this.#options.viewMemoryBytesMax;
+    const exceedsDisk = diskBytes > 0 && this.#diskBytes + diskBytes > diskBytesMax;
+    if (exceedsMemory || exceedsDisk) {
+      this.#revoke(view);
+      return false;
+    }
+    for (const part of parts) counted.add(part);
+    this.#memoryBytes += memoryBytes;
+    this.#diskBytes += diskBytes;
+    return true;
   }
 
   #revoke(view: View): void {
     view.isRevoked = true;
     this.#revoked++;
     this.close(view);
+  }
+
+  /**
+   * Slabs have the rows of all partitions, so a dozen scrubs could not all retain theirs. Each copies its own rows instead.
+   * Read views do not, because there can be hundreds of the same partition, which share their slabs.
+   */
+  #dropOtherRows(view: View, current: StoreState): void {
+    const state = view.state!;
+    if (view.hasOwnSlabs || state.slabs.every((slab) => current.slabs.includes(slab))) return;
+    view.state = withOwnSlabs(state, view.scope!.range);
+    view.hasOwnSlabs = true;
+  }
+
+  /**
+   * Returns the disk space that views may retain. When it is short, they get half of what writes could otherwise use.
+   * Snapshots get all of that and half of the reserve: the node then refuses writes, and so stops compacting, before it
+   * gives up a transfer that may be what frees its disk. The oldest snapshot also fits if the store has shrunk.
+   */
+  #diskCaps(current: StoreState, oldestSnapshot: View | undefined): { snapshots: number; others: number } {
+    const { viewDiskBytes, diskSpace } = this.#options;
+    const { freeBytes = Number.POSITIVE_INFINITY, reserveBytes = 0 } = diskSpace?.() ?? {};
+    const bySize = Math.max(viewDiskBytes, current.tables.bytes, oldestSnapshot?.state?.tables.bytes ?? 0);
+    const writable = freeBytes + this.#diskBytes - reserveBytes;
+    const capped = (bytes: number): number => Math.max(0, Math.min(bySize, bytes));
+    return { snapshots: capped(writable + reserveBytes / 2), others: capped(writable / 2) };
   }
 }

@@ -12,7 +12,7 @@ import { asBuffer, NO_BYTES, readU64, toLatin1, writeU64 } from '../../../common
 import { DiskError } from '../../../common/disk/disk.ts';
 import { assert } from '../../../common/errors.ts';
 import { CLIENT_ID_BYTES } from '../../../common/limits.ts';
-import type { StoreView, StoreWrite } from '../../store/index.ts';
+import type { StoreView, StoreWrite, ViewScope } from '../../store/index.ts';
 import { applyRequest, isBlind, isEvident, type Need, needsOf, type Values } from './apply.ts';
 import { applySalt } from './apply-salts.ts';
 import type { DedupTable } from './dedup-table.ts';
@@ -30,6 +30,7 @@ import {
   type StoredValue,
   sealRow,
   storeKey,
+  storeRange,
   TABLE_DEDUP,
   TABLE_EPOCHS,
   TABLE_EXPIRIES,
@@ -44,7 +45,6 @@ import { Overlay } from './overlay.ts';
 import { encodeResult, openResult, type WriteResult } from './result.ts';
 import type { SaltSets } from './salt-sets.ts';
 import type { StoreEffect, StoreRead } from './store-queue.ts';
-import { type ViewPurpose, viewScope } from './view-scope.ts';
 
 /** What the machine asks of its replica. */
 export interface MachineHooks {
@@ -443,15 +443,19 @@ export class Machine {
     this.#hooks.store({ kind: 'clear', from: key(0), to: key(first) });
   }
 
-  /** Opens a view of exactly the decided state. A snapshot's view includes the deduplication table as of that state. */
+  /**
+   * Opens a view of exactly the decided state. A snapshot's view includes the deduplication table as of that state. The store
+   * may revoke any view except that for a `page`, which the caller must read at once and close.
+   */
   openView(
-    purpose: ViewPurpose,
+    purpose: ViewScope['purpose'] | 'page',
     done: (error: DiskError | null, mark: AppliedMark, view?: StoreView) => void,
   ): void {
     const mark = this.mark;
     const withDedup = purpose === 'snapshot';
     if (withDedup || this.#handedIndex < mark.index) this.#writeBatch(withDedup);
-    const scope = viewScope(purpose, this.partition, this.generation);
+    const scope =
+      purpose === 'page' ? undefined : { range: storeRange(this.partition, this.generation), purpose };
     this.#hooks.store({ kind: 'openView', scope, done: (error, view) => done(error, mark, view) });
   }
 
