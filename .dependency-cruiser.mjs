@@ -44,7 +44,7 @@ const DIRECTIONS = {
     dial: ['codecs', 'protocol'],
     server: ['dial', 'codecs', 'protocol'],
     guard: ['server', 'dial', 'protocol'],
-    etcd: ['dial'],
+    etcd: ['dial', 'codecs'],
   },
 
   'src/node/core': {

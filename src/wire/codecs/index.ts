@@ -2,3 +2,4 @@
 export { failureCodec } from './compiled-codecs.ts';
 export { DECODED_AS } from './library-codec.ts';
 export { type Method, methods, services, short } from './services.ts';
+export { checkWellFormed, type Layout, layoutOf } from './well-formed.ts';

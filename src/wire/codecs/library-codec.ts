@@ -1,12 +1,13 @@
 /**
  * The codecs of protobufjs, for all messages off the data path. They are made of parsed-schema.ts, so no file is read and a client
  * can be bundled; and each at its first use, so a command pays for the few that it sends.
- * INVARIANT: they read and write as those of @grpc/proto-loader do with `DECODED_AS`.
+ * INVARIANT: they read and write as those of @grpc/proto-loader do with `DECODED_AS`, except that they refuse malformed messages.
  */
 import protobuf from 'protobufjs/light.js';
 import { assert } from '../../common/errors.ts';
 import { PARSED_SCHEMA } from './parsed-schema.ts';
 import { broken, type MessageCodec } from './protobuf.ts';
+import { checkWellFormed, type Layout, layoutOf } from './well-formed.ts';
 
 /** The options that messages.ts describes the results of. */
 export const DECODED_AS = {
@@ -47,14 +48,17 @@ function typeOf(name: string): protobuf.Type {
 /** Returns the codec of a message. */
 export function libraryCodec<T>(name: string): MessageCodec<T> {
   let type: protobuf.Type | undefined;
+  let layout: Layout | undefined;
   return {
     serialize: (message) => {
       type ??= typeOf(name);
       return type.encode(type.fromObject(message as object)).finish() as Buffer;
     },
     deserialize: (bytes) => {
+      type ??= typeOf(name);
+      layout ??= layoutOf(type);
+      checkWellFormed(bytes, layout);
       try {
-        type ??= typeOf(name);
         return type.toObject(type.decode(bytes), DECODED_AS) as T;
       } catch (error) {
         // As the compiled codecs refuse, and not with a RangeError.

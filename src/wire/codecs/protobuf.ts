@@ -8,11 +8,12 @@
  *
  * Lengths of nested messages are written after their content into a gap of 1 to 4 bytes, padded with continuation
  * bits when the gap was too wide; every protobuf reader takes that.
- * INVARIANT: the reader never reads past its end and refuses integers beyond 2^53 - 1; it throws RingkeepError
+ * INVARIANT: the reader never reads past its end, and refuses invalid UTF-8 and integers beyond 2^53 - 1; it throws RingkeepError
  * INVALID_ARGUMENT, or MESSAGE_TOO_LARGE for too many items, and nothing else.
  * Absent fields have their defaults; defaults are not written.
  * Source: protobuf.dev, "Encoding".
  */
+import { isUtf8 } from 'node:buffer';
 import { RingkeepError } from '../../common/errors.ts';
 import { MESSAGE_ITEMS_MAX } from '../../common/limits.ts';
 import { narrow } from '../../common/text.ts';
@@ -26,10 +27,11 @@ export interface MessageCodec<T> {
 /** What absent bytes are; shared, which is safe because it cannot be written to. */
 export const EMPTY_BYTES: Buffer = Buffer.alloc(0);
 
-const VARINT = 0;
-const FIXED64 = 1;
-const LENGTH_DELIMITED = 2;
-const FIXED32 = 5;
+/** The wire types of proto3. */
+export const VARINT = 0;
+export const FIXED64 = 1;
+export const LENGTH_DELIMITED = 2;
+export const FIXED32 = 5;
 
 const INITIAL_BYTES = 1024;
 /** A gap of 1, 2, 3 or 4 bytes holds lengths below these. */
@@ -197,6 +199,23 @@ export function broken(what: string): RingkeepError {
   return new RingkeepError('INVALID_ARGUMENT', `malformed message: ${what}`);
 }
 
+/** A UTF-16 surrogate encoded as if it were a character, in bytes that are decoded as Latin-1. */
+const ENCODED_SURROGATE = /\xed[\xa0-\xbf][\x80-\xbf]/g;
+
+/**
+ * Checks that the bytes in `[start, end)` are UTF-8. Encoded surrogates are tolerated and decode as U+FFFD: protobufjs, and so every
+ * version of Ringkeep, writes them for a short string with an unpaired surrogate.
+ * @throws RingkeepError INVALID_ARGUMENT
+ */
+export function checkUtf8(bytes: Buffer, start: number, end: number): void {
+  // Most strings are short and ASCII, for which this loop is cheaper than a native call.
+  let at = start;
+  while (at < end && bytes[at]! < 0x80) at += 1;
+  if (at === end || isUtf8(bytes.subarray(at, end))) return;
+  const withoutSurrogates = bytes.toString('latin1', at, end).replace(ENCODED_SURROGATE, '?');
+  if (!isUtf8(Buffer.from(withoutSurrogates, 'latin1'))) throw broken('a string is not valid UTF-8');
+}
+
 /**
  * Reads fields from `[at, end)` of a buffer. `next` moves to a field; then exactly one of the value readers, or `skip`.
  * A known field with another wire type than its own is refused.
@@ -246,11 +265,11 @@ export class ProtoReader {
       const byte = this.#byte();
       value |= BigInt(byte & 0x7f) << shift;
       if (byte < 0x80) {
-        const wide = BigInt.asUintN(64, value);
-        return narrow(BigInt.asIntN(64, (wide >> 1n) ^ -(wide & 1n)));
+        if (shift === 63n && byte > 1) break;
+        return narrow(BigInt.asIntN(64, (value >> 1n) ^ -(value & 1n)));
       }
     }
-    throw broken('an endless number');
+    throw broken('a number has more than 64 bits');
   }
 
   fixed32(): number {
@@ -278,7 +297,10 @@ export class ProtoReader {
       // Only ASCII bytes are equal to their code units.
       if (index === length && isAscii(likely)) return likely;
     }
-    return this.#buffer.toString('utf8', at, at + length);
+    const text = this.#buffer.toString('utf8', at, at + length);
+    // Invalid bytes decode as U+FFFD, so other strings need no check.
+    if (text.includes('\ufffd')) checkUtf8(this.#buffer, at, at + length);
+    return text;
   }
 
   /** Enters a nested message, read with `next` until 0. @returns what `leave` needs */
@@ -353,8 +375,8 @@ export class ProtoReader {
   }
 
   #skipVarint(): void {
-    for (let count = 0; count < 10; count += 1) if (this.#byte() < 0x80) return;
-    throw broken('an endless number');
+    for (let count = 0; count < 9; count += 1) if (this.#byte() < 0x80) return;
+    if (this.#byte() > 1) throw broken('a number has more than 64 bits');
   }
 
   /** Moves over bytes. @returns where they start */

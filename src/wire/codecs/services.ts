@@ -25,8 +25,8 @@ const KNOWN_FIELDS = 6;
 
 /**
  * Counts the top-level items of an encoded NodeMessage without decoding it; stops at `max + 1`. A known field with
- * another wire type than its own is answered with `max + 1`: the generic decoder does not look at the wire type, so
- * such bytes could hide items from this count.
+ * another wire type than its own is answered with `max + 1`, so that the bound holds whatever a decoder makes of
+ * such bytes.
  * Other broken encodings are not judged here: the decoder refuses them.
  */
 export function countItems(bytes: Uint8Array, max: number): number {

@@ -3,6 +3,7 @@
  * declared as strings, which travel as bytes do: ours are all text.
  */
 import protobuf from 'protobufjs/light.js';
+import { checkWellFormed, layoutOf } from '../codecs/index.ts';
 
 /** By message, fields as `[repeated] type name number`. Enums are declared as numbers. */
 const MESSAGES: Readonly<Record<string, readonly string[]>> = {
@@ -63,9 +64,14 @@ export function etcdMethod<Response>(name: MethodName): EtcdMethod<Response> {
   });
   const [path, requestName, responseName] = METHODS[name];
   const [request, response] = [root.lookupType(requestName), root.lookupType(responseName)];
+  // etcd's keys and values are bytes, so they need not be UTF-8.
+  const layout = layoutOf(response, 'bytes');
   return [
     `/etcdserverpb.${path}`,
     (message) => Buffer.from(request.encode(request.fromObject(message)).finish()),
-    (bytes) => response.toObject(response.decode(bytes), { longs: Number, defaults: true }) as Response,
+    (bytes) => {
+      checkWellFormed(bytes, layout);
+      return response.toObject(response.decode(bytes), { longs: Number, defaults: true }) as Response;
+    },
   ];
 }

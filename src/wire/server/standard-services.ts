@@ -9,7 +9,7 @@ import type { MethodDefinition, Server, UntypedHandleCall } from '@grpc/grpc-js'
 import type { PackageDefinition } from '@grpc/proto-loader';
 import type { HealthImplementation } from 'grpc-health-check';
 import type { RingkeepError } from '../../common/errors.ts';
-import { DECODED_AS, short } from '../codecs/index.ts';
+import { checkWellFormed, DECODED_AS, type Layout, short } from '../codecs/index.ts';
 import { toFailure } from '../protocol/index.ts';
 import { type Host, type Origin, whenAdmitted } from './host.ts';
 import { toStatus } from './unary.ts';
@@ -25,14 +25,30 @@ export function packageDefinition(): PackageDefinition {
   return library.loadSync(PROTO_PATH, DECODED_AS);
 }
 
-const HEALTH = {
-  '/grpc.health.v1.Health/Check': 'unary',
-  '/grpc.health.v1.Health/List': 'unary',
-  '/grpc.health.v1.Health/Watch': 'serverStream',
+/** The layouts of the requests, as in health.proto and reflection.proto. The libraries' decoders accept malformed messages. */
+const STRING = { type: 'string' } as const;
+const HEALTH_CHECK_REQUEST: Layout = { 1: STRING };
+const EXTENSION_REQUEST: Layout = { 1: STRING, 2: { type: 'int32' } };
+const REFLECTION_REQUEST: Layout = {
+  1: STRING,
+  3: STRING,
+  4: STRING,
+  5: { type: EXTENSION_REQUEST },
+  6: STRING,
+  7: STRING,
 };
-const REFLECTION = {
-  '/grpc.reflection.v1.ServerReflection/ServerReflectionInfo': 'bidi',
-  '/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo': 'bidi',
+
+/** By path, the type of a call and the layout of its request. */
+type Calls = Readonly<Record<string, readonly [type: string, request: Layout]>>;
+
+const HEALTH: Calls = {
+  '/grpc.health.v1.Health/Check': ['unary', HEALTH_CHECK_REQUEST],
+  '/grpc.health.v1.Health/List': ['unary', {}],
+  '/grpc.health.v1.Health/Watch': ['serverStream', HEALTH_CHECK_REQUEST],
+};
+const REFLECTION: Calls = {
+  '/grpc.reflection.v1.ServerReflection/ServerReflectionInfo': ['bidi', REFLECTION_REQUEST],
+  '/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo': ['bidi', REFLECTION_REQUEST],
 };
 
 type Add = (server: Pick<Server, 'addService'>) => void;
@@ -49,9 +65,9 @@ function methodsOf(add: Add): Map<string, Method> {
   return methods;
 }
 
-function addLazily(server: Server, host: Host, types: Record<string, string>, add: Add): void {
+function addLazily(server: Server, host: Host, calls: Calls, add: Add): void {
   let methods: Map<string, Method> | undefined;
-  for (const [path, type] of Object.entries(types)) {
+  for (const [path, [type, layout]] of Object.entries(calls)) {
     const method = (): Method => {
       methods ??= methodsOf(add);
       return methods.get(path)!;
@@ -68,7 +84,10 @@ function addLazily(server: Server, host: Host, types: Record<string, string>, ad
         whenAdmitted(host, [path.slice(path.lastIndexOf('.') + 1), call, null], serve, refuse);
       },
       (response) => method().responseSerialize(response),
-      (bytes) => method().requestDeserialize(short(bytes)),
+      (bytes) => {
+        checkWellFormed(short(bytes), layout);
+        return method().requestDeserialize(bytes);
+      },
       type,
     );
   }
