@@ -3,11 +3,16 @@
  * process lives on under the same pid, and what was stored is untouched.
  */
 import { createHash } from 'node:crypto';
+import { connect as connectTcp } from 'node:net';
 import { expect, it } from 'vitest';
 import { connect } from '../../src/client/index.ts';
 import { compiledCodecs } from '../../src/wire/codecs/compiled-codecs.ts';
 import { methods } from '../../src/wire/codecs/services.ts';
+import { parseAddress } from '../../src/wire/dial/address.ts';
+import { frameOf, PREFACES } from '../../src/wire/dial/frames.ts';
 import { makeHello } from '../../src/wire/protocol/handshake.ts';
+import { putRequest } from '../support/fixtures/wire.ts';
+import { delimited } from '../support/generators/cut-messages.ts';
 import {
   BrokenClient,
   grpcFrame,
@@ -16,17 +21,25 @@ import {
   sendTcp,
   sendTcpAndReset,
 } from '../support/generators/garbage.ts';
-import { type ProcessCluster, startCluster } from '../support/processes.ts';
+import { eventually, type ProcessCluster, startCluster } from '../support/processes.ts';
 
 const PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
 const SETTINGS = Buffer.from('000000040000000000', 'hex');
 const PATHS = Object.values(methods).map(({ path }) => path);
 /** A gRPC status: OK would mean that nonsense was taken for a request. */
 const OK = '0';
+/** Far below the limits of a server, so that no call is refused for overload. */
+const CALLS_AT_ONCE = 8;
 
-/** The same in every run: now and then, random bytes are a well-formed request. */
-function noise(outputLength: number): Buffer {
-  return createHash('shake256', { outputLength }).update('noise').digest();
+/**
+ * Many seeds, because only about one in fifty makes noise that begins like a string field of an administration request and then ends
+ * too early. A decoder that shortens such a string takes the noise for a request.
+ */
+const SEEDS = Array.from({ length: 80 }, (_, seed) => seed);
+
+/** Returns random bytes that depend only on the seed, so that a failure can be repeated. */
+function noise(outputLength: number, seed = 0): Buffer {
+  return createHash('shake256', { outputLength }).update(String(seed)).digest();
 }
 
 /** What is sent to a bare port. */
@@ -64,8 +77,12 @@ const BODIES: Readonly<Record<string, Uint8Array>> = {
   'a length beyond the body': grpcFrame(HELLO, 0, HELLO.length + 100),
   'a length of 4 GiB': grpcFrame(HELLO, 0, 0xffff_ffff),
   'a message that says it is compressed': grpcFrame(noise(64), 1),
-  'random bytes under an unknown flag': grpcFrame(noise(64), 7),
-  'random bytes in a frame': grpcFrame(noise(4_096)),
+  ...Object.fromEntries(
+    SEEDS.flatMap((seed) => [
+      [`random bytes under an unknown flag, seed ${seed}`, grpcFrame(noise(64, seed), 7)],
+      [`random bytes in a frame, seed ${seed}`, grpcFrame(noise(4_096, seed))],
+    ]),
+  ),
   'random bytes': noise(4_096),
   'endless varints': grpcFrame(Buffer.alloc(4_096, 0xff)),
   'groups that nest': grpcFrame(Buffer.alloc(64 * 1024, 0x0b)),
@@ -98,9 +115,12 @@ async function breakServer(address: string): Promise<void> {
   const client = new BrokenClient(address);
   const taken: string[] = [];
   for (const path of [...PATHS, '/ringkeep.v1.KeyValue/Frobnicate', '/x', '/']) {
-    for (const [name, body] of Object.entries(BODIES)) {
-      if (!refused(await client.call(path, body), path)) taken.push(`${path}: ${name}`);
-    }
+    const bodies = Object.entries(BODIES).values();
+    const sendRemaining = async (): Promise<void> => {
+      for (const [name, body] of bodies)
+        if (!refused(await client.call(path, body), path)) taken.push(`${path}: ${name}`);
+    };
+    await Promise.all(Array.from({ length: CALLS_AT_ONCE }, sendRemaining));
   }
   for (const headers of [
     { 'content-type': 'text/html' },
@@ -146,6 +166,77 @@ it('nonsense on any port ends its connection or call, and nothing else', async (
     }
     expect(rows).toBe(keys.length);
   } finally {
+    client.destroy();
+  }
+});
+
+/** Returns `head` followed by each prefix of `field` that ends inside it. */
+function cutsOf(head: Buffer, field: Buffer): Buffer[] {
+  return Array.from({ length: field.length - 1 }, (_, at) =>
+    Buffer.concat([head, field.subarray(0, at + 1)]),
+  );
+}
+
+/** Sends messages as frames and leaves the connection open. Resolves when the server has closed it. */
+function sendFramesUntilClosed(address: string, messages: readonly Buffer[]): Promise<void> {
+  return new Promise((resolve) => {
+    const socket = connectTcp(parseAddress(address));
+    socket.on('error', () => {}).on('close', () => resolve());
+    socket.resume().write(Buffer.concat([Buffer.from(PREFACES.session), ...messages.map(frameOf)]));
+  });
+}
+
+it('a request to drain n10 that is cut off is refused, and drains no other node', async () => {
+  const cluster = await startCluster({ partitions: 4 });
+  const client = new BrokenClient(cluster.router.address);
+  const { path, requestSerialize } = methods.moves;
+  const head = requestSerialize({ order: 'MOVES_MEMBERSHIP', membership: 'NODE_LEAVING' } as never);
+  const node = (name: string): Buffer => requestSerialize({ node: name } as never);
+  const leaving = async (): Promise<string[]> =>
+    (await cluster.topology()).nodes
+      .filter(({ membership }) => membership === 'NODE_LEAVING')
+      .map(({ id }) => id);
+  try {
+    for (const cut of cutsOf(head, node('n10')))
+      expect(refused(await client.call(path, grpcFrame(cut)), path), cut.toString('hex')).toBe(true);
+    // A complete request in the same form is carried out, and after any of the others would have been.
+    expect((await client.call(path, grpcFrame(Buffer.concat([head, node('n2')])))).grpcStatus).toBe(OK);
+    await eventually(
+      'n2 to leave',
+      async (missing) => (await leaving()).includes('n2') || missing('it is a member'),
+    );
+    expect(await leaving()).toEqual(['n2']);
+  } finally {
+    client.close();
+  }
+});
+
+it('a put whose message is cut off writes nothing, by gRPC or by frames', async () => {
+  const cluster = await startCluster({ partitions: 1 });
+  const { address } = cluster.router;
+  const client = connect(cluster.url);
+  const broken = new BrokenClient(address);
+  const { path, requestSerialize } = methods.put;
+  const head = requestSerialize({ hello: null, request: { ...putRequest(1), keyspace: '', sessionTime: 0 } });
+  // Field 1 is the hello in UnaryRequest and in ClientMessage, and its field 4 the role.
+  const hello = (role: Buffer): Buffer => delimited(1, Buffer.concat([Buffer.from('08011005', 'hex'), role]));
+  const role = delimited(4, Buffer.from('client'));
+  try {
+    const inHello = cutsOf(NO_BODY, role).map((cut) => Buffer.concat([head, hello(cut)]));
+    for (const cut of [...cutsOf(NO_BODY, head), ...inHello]) {
+      expect(refused(await broken.call(path, grpcFrame(cut)), path), cut.toString('hex')).toBe(true);
+      const stream = await broken.call(
+        methods.session.path,
+        Buffer.concat([grpcFrame(HELLO), grpcFrame(cut)]),
+      );
+      expect(refused(stream, methods.session.path), cut.toString('hex')).toBe(true);
+      await sendFramesUntilClosed(address, [HELLO, cut]);
+    }
+    expect(await client.get('key-1')).toBeUndefined();
+    expect((await broken.call(path, grpcFrame(Buffer.concat([head, hello(role)])))).grpcStatus).toBe(OK);
+    expect(await client.get('key-1')).toEqual(Buffer.from('value-1'));
+  } finally {
+    broken.close();
     client.destroy();
   }
 });
