@@ -1,7 +1,9 @@
 /**
  * Makes dist/quick: the command line as one file for short commands and one for servers, as src/cli/commands.ts assigns them, and their
  * names for bin/ringkeep.js. Finding and compiling some hundred modules takes many times as long as all else that a start does.
+ * INVARIANT: libraries are bundled as they are published, with no module replaced and no code edited.
  */
+import { isAscii } from 'node:buffer';
 import { writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { build } from 'rolldown';
@@ -12,30 +14,13 @@ const OUT = join(DIST, 'quick');
 const FILES = ['main', 'servers'];
 /** Of the libraries that we import, those that main.cjs contains. Others are loaded by every short command, which a test finds. */
 const CONTAINED = /^(commander|msgpackr|protobufjs|@grpc\/grpc-js)(\/|$)/;
-/** What the index of grpc-js loads for servers, and for ways of balancing and resolving that channel.ts does not ask for. */
-const UNUSED_OF_GRPC =
-  /^\.\/(server(-\w+)?|orca|experimental|resolver-(ip|uds)|load-balancer-(?!pick-first).*)$/;
-/** Modules of Node's that few commands use: they are loaded when a member is read. */
-const SELDOM_USED =
-  /(?<== )require\("(?:node:)?(?:child_process|os|fs\/promises|readline|readline\/promises|stream\/consumers)"\)(?=;)/g;
-/** What is imported in the place of a module. */
-const STAND_INS = {
-  // grpc-js asks of every address whether it is IPv6, and Node's pattern for that takes 5 ms to compile.
-  net: `const net = require('node:net');
-    module.exports = { __proto__: net, isIPv6: (host) => host.includes(':') && net.isIPv6(host) };`,
-  // It makes a resolver for every channel, and uses it only if the environment says so.
-  dns: `module.exports = process.env.GRPC_NODE_USE_ALTERNATIVE_RESOLVER ? require('node:dns')
-    : { promises: { __proto__: new Proxy({}, { get: (_, name) => require('node:dns').promises[name] }), Resolver: class {} } };`,
-  'protobufjs/light.js': `module.exports = { get Root() { return require('protobufjs/light').Root; } };`,
-  unused: 'exports.setup = () => {};',
-};
 
 /** Libraries that servers load from node_modules: they have add-ons, or few servers ever need them. */
 const APART = /^(@node-rs\/|@grpc\/proto-loader$|@peculiar\/|(level|snappy|reflect-metadata)$)/;
 
 const namesIn = (file) => COMMANDS.filter(({ bundle }) => bundle === file).flatMap(({ names }) => names);
 
-/** Leaves out the commands of other files, and what takes long to load and is not needed. */
+/** Leaves out the commands of the other bundle, and the libraries that are loaded from node_modules. */
 const trimFor = (file) => ({
   name: 'trim',
   resolveId(id, importer = '') {
@@ -45,32 +30,19 @@ const trimFor = (file) => ({
         ? null
         : external;
     if (APART.test(id)) return external;
-    if (Object.hasOwn(STAND_INS, id)) return `\0stand-in:${id}`;
     // The entry without the native add-on.
     if (id === 'msgpackr') return this.resolve('msgpackr/pack', importer);
-    if (file === 'servers') return null;
-    if (importer.startsWith(DIST)) return id.startsWith('.') || CONTAINED.test(id) ? null : external;
-    return importer.endsWith('grpc-js/build/src/index.js') && UNUSED_OF_GRPC.test(id)
-      ? '\0stand-in:unused'
-      : null;
+    if (file === 'servers' || !importer.startsWith(DIST)) return null;
+    return id.startsWith('.') || CONTAINED.test(id) ? null : external;
   },
-  load: (id) => STAND_INS[id.replace('\0stand-in:', '')],
-  // Modules find the files of the package from where they lie in dist.
+  // Our own modules find the files of the package from where they lie in dist.
   transform: {
     filter: { code: 'import.meta.url' },
     handler(code, id) {
+      if (!id.startsWith(DIST)) return null;
       const path = `require('node:path').join(__dirname, ${JSON.stringify(relative(OUT, id))})`;
       return code.replaceAll('import.meta.url', `require('node:url').pathToFileURL(${path}).href`);
     },
-  },
-  generateBundle(_, { [`${file}.cjs`]: chunk }) {
-    if (file === 'main')
-      chunk.code = chunk.code.replace(SELDOM_USED, 'new Proxy({}, { get: (_, name) => $&[name] })');
-    // bin/code-cache.js takes the bytes as they are, without decoding them.
-    chunk.code = chunk.code.replace(
-      /[\x80-\uffff]/g,
-      (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`,
-    );
   },
 });
 
@@ -88,11 +60,15 @@ export async function buildCommands() {
         format: 'cjs',
         strict: true,
         comments: false,
+        charset: 'ascii',
         codeSplitting: false,
         // A script of node:vm has no import().
         dynamicImportInCjs: false,
       },
     });
+    // bin/code-cache.js takes the bytes as they are, without decoding them. Rolldown cannot escape characters in tagged templates.
+    if (!isAscii(Buffer.from(output[0].code)))
+      throw new Error(`${file}.cjs contains characters that are not ASCII`);
     chunks.push(...output);
   }
   const names = Object.fromEntries(FILES.map((file) => [file, namesIn(file)]));

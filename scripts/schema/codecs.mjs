@@ -27,8 +27,8 @@ const ROOTS = {
   Receipt: '120',
 };
 /**
- * Rare parts, left to protobufjs but for the client's half of the handshake: so a call that goes well never loads that library,
- * which would be a good part of a short command's time.
+ * Rare parts, left to protobufjs but for the client's half of the handshake: so a call that goes well has that library
+ * generate no codec, which would be a good part of a short command's time.
  */
 const RARE = { Hello: 'serialize', Welcome: 'deserialize', Failure: null, RouterRecord: null };
 

@@ -64,14 +64,18 @@ it('--version loads package.json alone', async () => {
   expect((await loadedBy('--version')).files).toEqual(['ringkeep.js', 'package.json']);
 });
 
-it('get loads one bundle, which has nothing of a server', async () => {
-  const { files, builtIn } = await loadedBy('get', 'a');
+it('get loads one bundle, which has no code of a Ringkeep server', async () => {
+  const { files } = await loadedBy('get', 'a');
   expect(files).toEqual(['ringkeep.js', 'names.json', 'code-cache.js']);
-  expect(builtIn).toContain('NativeModule http2');
-  expect(builtIn).not.toContain('NativeModule child_process');
   const bundle = readFileSync(join(folder, 'dist/quick/main.cjs'), 'utf8');
-  const parts = ['makeBidiStreamRequest', 'bindAsync', 'NodeCore'];
+  const parts = ['makeBidiStreamRequest', 'ListeningServer', 'NodeCore'];
   expect(parts.filter((part) => bundle.includes(part))).toEqual(['makeBidiStreamRequest']);
+});
+
+it('only a command that makes a gRPC call initializes grpc-js', async () => {
+  expect((await loadedBy('get', 'a')).builtIn).not.toContain('NativeModule http2');
+  expect((await loadedBy('put', 'b', '1')).builtIn).not.toContain('NativeModule http2');
+  expect((await loadedBy('status')).builtIn).toContain('NativeModule http2');
 });
 
 it('behind --, an option is a key or a value', async () => {
@@ -80,7 +84,9 @@ it('behind --, an option is a key or a value', async () => {
 });
 
 it('the bundle finds a cluster by the name of its host', async () => {
-  expect(await run(['get', 'a', '--url', cluster.url.replace('127.0.0.1', 'localhost')])).toBe('value\n');
+  const url = cluster.url.replace('127.0.0.1', 'localhost');
+  expect(await run(['get', 'a', '--url', url])).toBe('value\n');
+  expect(await run(['status', '--url', url])).toContain('n1');
 });
 
 it('the code cache is written once, and again if it is damaged, empty, or of other flags or another Node', async () => {
