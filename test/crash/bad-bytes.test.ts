@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto';
 import { connect as connectTcp } from 'node:net';
 import { expect, it } from 'vitest';
 import { connect } from '../../src/client/index.ts';
-import { compiledCodecs } from '../../src/wire/codecs/compiled-codecs.ts';
+import { compiledCodecs, helloCodec } from '../../src/wire/codecs/compiled-codecs.ts';
 import { methods } from '../../src/wire/codecs/services.ts';
 import { parseAddress } from '../../src/wire/dial/address.ts';
 import { frameOf, PREFACES } from '../../src/wire/dial/frames.ts';
@@ -32,7 +32,7 @@ const OK = '0';
 const CALLS_AT_ONCE = 8;
 
 /**
- * Many seeds, because only about one in fifty makes noise that begins like a string field of an administration request and then ends
+ * Many seeds, because only a few make noise that begins like a string field of an administration request and then ends
  * too early. A decoder that shortens such a string takes the noise for a request.
  */
 const SEEDS = Array.from({ length: 80 }, (_, seed) => seed);
@@ -218,11 +218,12 @@ it('a put whose message is cut off writes nothing, by gRPC or by frames', async 
   const broken = new BrokenClient(address);
   const { path, requestSerialize } = methods.put;
   const head = requestSerialize({ hello: null, request: { ...putRequest(1), keyspace: '', sessionTime: 0 } });
-  // Field 1 is the hello in UnaryRequest and in ClientMessage, and its field 4 the role.
-  const hello = (role: Buffer): Buffer => delimited(1, Buffer.concat([Buffer.from('08011005', 'hex'), role]));
-  const role = delimited(4, Buffer.from('client'));
+  // Field 1 is the hello in UnaryRequest and in ClientMessage. Its field 6 is a string that a client may set to anything.
+  const validHello = helloCodec.serialize(makeHello({ role: 'client' }));
+  const hello = (last: Buffer): Buffer => delimited(1, Buffer.concat([validHello, last]));
+  const incarnation = delimited(6, Buffer.from('first'));
   try {
-    const inHello = cutsOf(NO_BODY, role).map((cut) => Buffer.concat([head, hello(cut)]));
+    const inHello = cutsOf(NO_BODY, incarnation).map((cut) => Buffer.concat([head, hello(cut)]));
     for (const cut of [...cutsOf(NO_BODY, head), ...inHello]) {
       expect(refused(await broken.call(path, grpcFrame(cut)), path), cut.toString('hex')).toBe(true);
       const stream = await broken.call(
@@ -233,7 +234,9 @@ it('a put whose message is cut off writes nothing, by gRPC or by frames', async 
       await sendFramesUntilClosed(address, [HELLO, cut]);
     }
     expect(await client.get('key-1')).toBeUndefined();
-    expect((await broken.call(path, grpcFrame(Buffer.concat([head, hello(role)])))).grpcStatus).toBe(OK);
+    expect((await broken.call(path, grpcFrame(Buffer.concat([head, hello(incarnation)])))).grpcStatus).toBe(
+      OK,
+    );
     expect(await client.get('key-1')).toEqual(Buffer.from('value-1'));
   } finally {
     broken.close();
