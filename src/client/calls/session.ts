@@ -84,6 +84,7 @@ export class Session {
   /** @internal Takes note of what a read has shown. `asked`: what it had to hold, if it was at `session`. */
   read({ partition, seenIndex }: Value, asked: GetOperation | null): void {
     const seen = this.#of(partition);
+    // This needs only an upper bound of the state that was read, which nodes of every version report.
     seen.index = Math.max(seen.index, seenIndex);
     if (asked === null || seen.early.length === 0) return;
     const held = (mark: SessionMark) =>

@@ -219,7 +219,7 @@ export interface Value {
   epoch: number;
   partition: number;
   expiresAt: number; // ms since 1970 by the leader's clock; 0: never
-  seenIndex: number; // what was read is no newer than this entry, which is committed
+  seenIndex: number; // the key's state is as of exactly this committed entry; from earlier builds, only an upper bound
   stalenessMs: number; // READ_STALE: whatever was acknowledged longer ago than that is seen
   salts?: Salts | null; // of a key that is salted
 }

@@ -142,20 +142,26 @@ export class CounterSums {
   /** The home's own part is read last. */
   #readHome(summed: Summed, round: Round): void {
     const isWanted = (): boolean => this.#leader.isCurrent;
-    this.#machine.read(summed.key, isWanted, (error, stored) => {
+    this.#machine.read(summed.key, isWanted, (error, stored, index) => {
       if (summed.round !== round) return;
       summed.round = null;
       this.#readers -= round.readers.length;
       for (const reader of round.readers) {
-        if (error === null) this.#tell(reader, summed.key, round, stored);
+        if (error === null) this.#tell(reader, summed.key, round, stored, index);
         else this.#host.fail(reader.handle, failedRead(this.#replica.partition, error));
       }
       this.#begin(summed);
     });
   }
 
-  #tell({ handle, done }: Waiting, key: Uint8Array, { set, sum }: Round, stored: StoredValue | null): void {
-    const { salts, partition, decidedIndex } = this.#machine;
+  #tell(
+    { handle, done }: Waiting,
+    key: Uint8Array,
+    { set, sum }: Round,
+    stored: StoredValue | null,
+    index: number,
+  ): void {
+    const { salts, partition } = this.#machine;
     // What was read belongs to this set only if that is in effect still.
     if (salts.subSetOf(key)?.counter.id !== set.counter.id) return done(null);
     const total = sum + countOf(stored);
@@ -164,7 +170,7 @@ export class CounterSums {
       return this.#replica.refuse(handle, 'COUNTER_OVERFLOW', message);
     }
     // It is of no single write.
-    done(answerOf({ ...stored, ...counterOf(total), version: 0, epoch: 0 }, partition, decidedIndex));
+    done(answerOf({ ...stored, ...counterOf(total), version: 0, epoch: 0 }, partition, index));
   }
 
   /** Ends what is past its deadline. */

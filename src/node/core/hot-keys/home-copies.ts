@@ -258,13 +258,13 @@ export class HomeCopies {
   }
 
   #read(salted: SaltedKey, tokens: ReadonlyMap<Copy, string>): void {
-    const seenIndex = this.#machine.decidedIndex;
+    const startIndex = this.#machine.decidedIndex;
     const isWanted = (): boolean => true;
-    this.#machine.read(salted.key, isWanted, (error, stored) => {
+    this.#machine.read(salted.key, isWanted, (error, stored, index) => {
       salted.busyUntil = 0;
       const isEnded = !this.#leader.isCurrent || this.#find(salted.key) !== salted;
-      if (error !== null || isEnded || seenIndex < salted.touchedAt || !this.#mayInstall(salted)) return;
-      const value = answerOf(stored, this.#replica.partition, seenIndex);
+      if (error !== null || isEnded || startIndex < salted.touchedAt || !this.#mayInstall(salted)) return;
+      const value = answerOf(stored, this.#replica.partition, index);
       for (const [copy, token] of tokens) {
         const isOfSet = salted.copies.includes(copy);
         if (isOfSet && copy.state === 'dropped' && copy.token === token)

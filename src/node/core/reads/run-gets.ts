@@ -30,10 +30,10 @@ export function readRun(
     host.reply(handle, { result: 'values', values: { values: found.slice(0, leading) } });
   if (keys.length === 0) answer();
   keys.forEach((key, at) => {
-    machine.read(key, wanted, (error, stored) => {
+    machine.read(key, wanted, (error, stored, index) => {
       // It may be a part of a counter that was salted meanwhile.
       if (error !== null || salts.revision !== revision) return answer();
-      const value = answerOf(stored, partition, machine.decidedIndex);
+      const value = answerOf(stored, partition, index);
       value.salts = salting.copiesOf(key);
       found[at] = value;
       bytes += value.value.length;

@@ -68,15 +68,14 @@ export class SharedGets {
     const { revision } = machine.salts;
     this.#counts.sharedReads += all.length - 1;
     const wanted = (): boolean => all.some(({ handle }) => host.isOpen(handle));
-    machine.read(key, wanted, (error, stored) => {
+    machine.read(key, wanted, (error, stored, index) => {
       if (error !== null) {
         for (const { handle } of all) host.fail(handle, failedRead(partition, error));
         return;
       }
       // What was read may be a part of a counter that was salted meanwhile, or of one that is not any more.
       if (machine.salts.revision !== revision) return this.#again(key, all);
-      // What was read is as new as when it was asked for, perhaps newer, and not newer than what is decided by now.
-      const found = answerOf(stored, partition, machine.decidedIndex);
+      const found = answerOf(stored, partition, index);
       found.salts = this.#atLeader()?.salting.copiesOf(key) ?? null;
       for (const { handle, stalenessMs } of all)
         host.reply(handle, { result: 'value', value: stalenessMs === 0 ? found : { ...found, stalenessMs } });

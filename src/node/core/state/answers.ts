@@ -25,7 +25,7 @@ const ABSENT = {
   stalenessMs: 0,
 };
 
-/** What a reader is shown who is known to see everything up to `seenIndex`. */
+/** Builds the reply to a get. `stored` must be the key's state after exactly the entry at `seenIndex`, as `Machine.read` reports them. */
 export function answerOf(stored: StoredValue | null, partition: number, seenIndex: number): Value {
   if (stored === null) return { ...ABSENT, partition, seenIndex };
   const { version, epoch, expiresAt } = stored;

@@ -42,6 +42,7 @@ import {
 import { entryOf, type ReplicaLog } from './log.ts';
 import { type KeyEffect, outcomeOf, outcomeRow } from './outcomes.ts';
 import { Overlay } from './overlay.ts';
+import { PendingReads } from './pending-reads.ts';
 import { encodeResult, openResult, type WriteResult } from './result.ts';
 import type { SaltSets } from './salt-sets.ts';
 import type { StoreEffect, StoreRead } from './store-queue.ts';
@@ -135,6 +136,7 @@ export class Machine {
   /** Undecided entries that need a value, by its key. A hint: a wrong count costs a fetch, never a wrong value. */
   readonly #needed = new Map<string, number>();
   readonly #fetching = new Map<string, Fetch>();
+  readonly #pendingReads = new PendingReads();
   readonly #values: Values = {
     current: (key) => this.#current(key),
     write: (key, stored) => this.#writeValue(key, stored),
@@ -394,6 +396,7 @@ export class Machine {
     const name = toLatin1(key);
     const write = { key, stored };
     this.#overlay.waiting.set(name, write);
+    this.#pendingReads.written(name, this.mark.index, stored);
     const fetch = this.#fetching.size === 0 ? undefined : this.#fetching.get(name);
     if (fetch !== undefined) fetch.stale = true;
     this.#effects?.push(write);
@@ -513,30 +516,39 @@ export class Machine {
   // ---------------------------------------------------------------- reads
 
   /**
-   * Reads a key as of the last decided entry or later. If `wanted` says no before its turn has come, it is not read and
-   * `done` is never called.
+   * Reads a key as of the last decided entry or later. On success, `value` is the key's state after exactly the entry at `index`, which
+   * can be older than `decidedIndex` by then. If `wanted` returns false while the read is queued, it is dropped and `done` is never called.
    */
   read(
     key: Uint8Array,
     wanted: () => boolean,
-    done: (error: DiskError | null, value: StoredValue | null) => void,
+    done: (error: DiskError | null, value: StoredValue | null, index: number) => void,
   ): void {
-    const written = this.#overlay.get(toLatin1(key));
-    if (written !== undefined) return done(null, written.stored);
+    const name = toLatin1(key);
+    const startIndex = this.mark.index;
+    const written = this.#overlay.get(name);
+    if (written !== undefined) return done(null, written.stored, startIndex);
+    const pending = this.#pendingReads;
+    const tracked = pending.begin(name);
     const read: StoreRead = {
       kind: 'get',
       key: this.keyOf(TABLE_VALUES, key),
       done: (error, bytes) => {
+        pending.end(tracked);
         // The rows of a copy that was replaced are being cleared: their absence means nothing.
-        if (this.#closed) return done(new DiskError('EOTHER', 'this copy is not in use any more'), null);
+        if (this.#closed) return done(new DiskError('EOTHER', 'this copy is not in use any more'), null, 0);
         if (error !== null && error.code === 'EIO') this.#hooks.damaged(error.message);
-        if (error !== null) return done(error, null);
+        if (error !== null) return done(error, null, 0);
         const value = this.#verified(decodeValue, key, bytes);
-        if (value === 'damaged') done(new DiskError('EIO', 'a value failed its checksum'), null);
-        else done(null, value);
+        if (value === 'damaged') done(new DiskError('EIO', 'a value failed its checksum'), null, 0);
+        else done(null, value, pending.indexOf(tracked, startIndex, value));
       },
     };
-    this.#hooks.read(read, wanted);
+    this.#hooks.read(read, () => {
+      if (wanted()) return true;
+      pending.end(tracked);
+      return false;
+    });
   }
 
   /** Reads the stored result of a write that was decided before; null when it is released, or cannot be read. */
