@@ -100,6 +100,7 @@ export const PURE = [
   '^src/router/(proxy/routing|seat/candidacy|shell/hearing|store/topology-store)\\.ts$',
   '^src/cli/upgrade/(obstacles|plan)\\.ts$',
   '^src/client/engine/(retry-policy|dedup|cluster-view|routes)\\.ts$',
+  '^src/client/features/cache-state\\.ts$',
   '^src/common/(bytes|crc32c|damage|disk/disk|errors|format|hash|history|limits|native-hash|random|replica-choice|replica-id|text|topology|topology-cache)\\.ts$',
   '^src/common/access/',
   '^src/wire/guard/(buckets|rates|request-rights|table)\\.ts$',

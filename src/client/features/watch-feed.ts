@@ -103,8 +103,7 @@ export class WatchFeed {
     } finally {
       watchSlots.leave();
     }
-    // What is missing may have been written before the question.
-    if (!changes.more) this.toldAt = askedAt;
+    this.toldAt = currentAfter(changes, askedAt, this.toldAt);
     const fed = this.#fed(changes, index, skip, null);
     const isEarly = changes.index === index && performance.now() - askedAt < Math.min(waitMs, PAUSE_MS);
     if (isEarly) await this.#pauseLonger();
@@ -211,6 +210,14 @@ export class WatchFeed {
     const { signal } = this.#options;
     await delay(ms, undefined, { signal }).catch(() => undefined);
   }
+}
+
+/**
+ * Returns the time before which all acknowledged writes have been reported, given the reply to a watch request that was sent at `sentAt`.
+ * A reply that stops short of the end of the log leaves that time at `previous`, because the rest may be older than the request.
+ */
+export function currentAfter(reply: Changes, sentAt: number, previous: number): number {
+  return reply.more ? previous : sentAt;
 }
 
 function changeOf({ keyspace, key, value, codec, version, expiresAt }: ScanRow): WireChange {

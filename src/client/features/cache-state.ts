@@ -1,0 +1,220 @@
+/**
+ * The decisions of the near cache: which results are stored, when they are invalidated, and whether one is fresh enough to return. This
+ * file is pure, so the simulation runs it; near-cache.ts sends the gets and watches. Times are ms on one monotonic clock.
+ *
+ * An entry is known to be current as of the later of two times: when its get was sent, and when the last watch request was sent whose
+ * reply reached the end of the log.
+ *
+ * Changes are compared with an entry's `version`, never with its `seenIndex`: nodes of earlier builds can report a `seenIndex` that
+ * includes a write which the value lacks. An absent key has version 0, so every change invalidates it.
+ *
+ * INVARIANT: a result is stored only if its partition was watched before the get was sent, and no newer version has been reported since.
+ * INVARIANT: entries and bytes are bounded; the least recently used entries are evicted first.
+ */
+
+import { toLatin1 } from '../../common/bytes.ts';
+import type { Change, Value } from '../../wire/protocol/index.ts';
+
+/** The memory that an entry needs besides its key and value, estimated, in bytes. */
+const ENTRY_BYTES = 200;
+/** A partition that has not been read for this long is no longer watched, in ms. */
+const IDLE_MS = 30_000;
+/** Watch requests per `maxStalenessMs` on an idle partition. More than two, because a reply vouches only for the time of its request. */
+const POLLS_PER_BOUND = 3;
+
+/** The result of a get. */
+type Result = Omit<Value, 'salts'>;
+
+/** The bounds of a cache; see `CacheOptions`. */
+export interface CacheLimits {
+  readonly entriesMax: number;
+  readonly bytesMax: number;
+  readonly maxStalenessMs: number;
+}
+
+interface CacheEntry {
+  readonly result: Result;
+  /** When its get was sent. */
+  readonly sentAt: number;
+  readonly bytes: number;
+}
+
+/** A get that is in flight. Only `CacheState` changes it. */
+export interface Fetch {
+  /** The key, as latin1. */
+  readonly name: string;
+  readonly sentAt: number;
+  /** The watch that was active when the get was sent. Without one, the result cannot be stored. */
+  readonly subscription: Subscription | null;
+  /** The newest version of the key that has been reported since. */
+  newestVersion: number;
+}
+
+/** The watch of one partition. Only `CacheState` changes it. */
+export interface Subscription {
+  readonly partition: number;
+  /** True from when the watch knows its starting index until it ends. */
+  isActive: boolean;
+  /** Every write that was acknowledged before this time has been reported. */
+  currentAt: number;
+  /** When the partition was last read. */
+  usedAt: number;
+}
+
+/** The entries, gets in flight and watches of one near cache. */
+export class CacheState {
+  readonly #limits: CacheLimits;
+  readonly #startWatch: (subscription: Subscription) => void;
+  /** By key (latin1), from the least to the most recently used. */
+  readonly #entries = new Map<string, CacheEntry>();
+  readonly #fetches = new Map<string, Set<Fetch>>();
+  readonly #subscriptions = new Map<number, Subscription>();
+  #bytes = 0;
+
+  /**
+   * `startWatch` must watch the partition from the end of its log: it calls `watchStarted`, then `watchReported` for each reply, and
+   * `watchEnded` when the watch fails or `isIdle`.
+   */
+  constructor(limits: CacheLimits, startWatch: (subscription: Subscription) => void) {
+    this.#limits = limits;
+    this.#startWatch = startWatch;
+  }
+
+  /** The number of entries. */
+  get size(): number {
+    return this.#entries.size;
+  }
+
+  /** The estimated memory of all entries, in bytes. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /** How long a watch request may wait for changes, in ms. */
+  get pollMs(): number {
+    return Math.floor(this.#limits.maxStalenessMs / POLLS_PER_BOUND);
+  }
+
+  /** Returns the stored result for a key, unless there is none or it could lack a write older than `maxStalenessMs`. */
+  lookup(key: Uint8Array, now: number): Result | undefined {
+    const name = toLatin1(key);
+    const entry = this.#entries.get(name);
+    if (entry === undefined) return undefined;
+    const subscription = this.#subscriptions.get(entry.result.partition);
+    if (subscription?.isActive !== true) return undefined;
+    const ageMs = now - Math.max(subscription.currentAt, entry.sentAt);
+    if (ageMs > this.#limits.maxStalenessMs) return undefined;
+    subscription.usedAt = now;
+    this.#entries.delete(name);
+    this.#entries.set(name, entry);
+    return entry.result;
+  }
+
+  /** Removes all entries. */
+  clear(): void {
+    this.#entries.clear();
+    this.#bytes = 0;
+  }
+
+  // ------------------------------------------------------------ gets and writes
+
+  /** Registers a linearizable get that is about to be sent, and starts watching its partition. `partition` is null while it is unknown. */
+  beginFetch(key: Uint8Array, partition: number | null, now: number): Fetch {
+    const name = toLatin1(key);
+    const watched = partition === null ? null : this.#subscribe(partition, now);
+    const subscription = watched?.isActive === true ? watched : null;
+    const fetch: Fetch = { name, sentAt: now, subscription, newestVersion: 0 };
+    this.#fetches.set(name, (this.#fetches.get(name) ?? new Set<Fetch>()).add(fetch));
+    return fetch;
+  }
+
+  /** Ends a get, and stores its result if the watch will report whatever outdates it. `result` is null if the get failed. */
+  endFetch(fetch: Fetch, result: Result | null): void {
+    const { name, subscription, sentAt } = fetch;
+    const fetches = this.#fetches.get(name)!;
+    fetches.delete(fetch);
+    if (fetches.size === 0) this.#fetches.delete(name);
+    if (result === null || subscription?.isActive !== true) return;
+    // A salted counter has version 0. It changes in other partitions, which this watch does not cover.
+    const isSaltedCounter = result.found && result.version === 0;
+    if (!isSaltedCounter && !isOutdated(result, fetch.newestVersion)) this.#store(name, result, sentAt);
+  }
+
+  /** Invalidates a key after a write through this cache has ended. `receipt` is null if the write failed. */
+  wrote(key: Uint8Array, receipt: { readonly applied: boolean; readonly version: number } | null): void {
+    // Without a version to compare with, any result may be outdated.
+    const hasVersion = receipt?.applied === true && receipt.version > 0;
+    this.#invalidate(toLatin1(key), hasVersion ? receipt.version : Number.POSITIVE_INFINITY);
+  }
+
+  #store(name: string, result: Result, sentAt: number): void {
+    const bytes = ENTRY_BYTES + name.length + result.value.length;
+    const { entriesMax, bytesMax } = this.#limits;
+    this.#remove(name);
+    if (bytes > bytesMax) return;
+    this.#entries.set(name, { result, sentAt, bytes });
+    this.#bytes += bytes;
+    for (const oldest of this.#entries.keys()) {
+      if (this.#entries.size <= entriesMax && this.#bytes <= bytesMax) break;
+      this.#remove(oldest);
+    }
+  }
+
+  #remove(name: string): void {
+    const entry = this.#entries.get(name);
+    if (entry === undefined) return;
+    this.#entries.delete(name);
+    this.#bytes -= entry.bytes;
+  }
+
+  /** Discards results of a key that are older than `version`, including those of gets in flight. */
+  #invalidate(name: string, version: number): void {
+    const entry = this.#entries.get(name);
+    if (entry !== undefined && isOutdated(entry.result, version)) this.#remove(name);
+    for (const fetch of this.#fetches.get(name) ?? [])
+      fetch.newestVersion = Math.max(fetch.newestVersion, version);
+  }
+
+  // ------------------------------------------------------------ watches
+
+  #subscribe(partition: number, now: number): Subscription {
+    const existing = this.#subscriptions.get(partition);
+    if (existing !== undefined) {
+      existing.usedAt = now;
+      return existing;
+    }
+    const subscription = { partition, isActive: false, currentAt: Number.NEGATIVE_INFINITY, usedAt: now };
+    this.#subscriptions.set(partition, subscription);
+    this.#startWatch(subscription);
+    return subscription;
+  }
+
+  /** Records that a watch knows its starting index, and will report every later change. */
+  watchStarted(subscription: Subscription): void {
+    subscription.isActive = true;
+  }
+
+  /** Applies one reply of a watch. With it, every write that was acknowledged before `currentAt` has been reported. */
+  watchReported(subscription: Subscription, changes: readonly Change[], currentAt: number): void {
+    for (const { key, version } of changes) this.#invalidate(toLatin1(key), version);
+    subscription.currentAt = currentAt;
+  }
+
+  /** Returns whether a partition has not been read for so long that its watch should end. */
+  isIdle(subscription: Subscription, now: number): boolean {
+    return now - subscription.usedAt >= IDLE_MS;
+  }
+
+  /** Removes the entries of a partition whose watch has ended. The next get starts a new watch. */
+  watchEnded(subscription: Subscription): void {
+    const { partition } = subscription;
+    subscription.isActive = false;
+    this.#subscriptions.delete(partition);
+    for (const [name, { result }] of this.#entries) if (result.partition === partition) this.#remove(name);
+  }
+}
+
+/** Returns whether a result may lack the write of its key that has this version. */
+function isOutdated(result: Result, version: number): boolean {
+  return result.version < version;
+}
