@@ -525,28 +525,26 @@ export class Machine {
     done: (error: DiskError | null, value: StoredValue | null, index: number) => void,
   ): void {
     const name = toLatin1(key);
-    const startIndex = this.mark.index;
     const written = this.#overlay.get(name);
-    if (written !== undefined) return done(null, written.stored, startIndex);
-    const pending = this.#pendingReads;
-    const tracked = pending.begin(name);
+    if (written !== undefined) return done(null, written.stored, this.mark.index);
+    const pending = this.#pendingReads.begin(name, this.mark.index);
     const read: StoreRead = {
       kind: 'get',
       key: this.keyOf(TABLE_VALUES, key),
       done: (error, bytes) => {
-        pending.end(tracked);
+        this.#pendingReads.end(pending);
         // The rows of a copy that was replaced are being cleared: their absence means nothing.
         if (this.#closed) return done(new DiskError('EOTHER', 'this copy is not in use any more'), null, 0);
         if (error !== null && error.code === 'EIO') this.#hooks.damaged(error.message);
         if (error !== null) return done(error, null, 0);
         const value = this.#verified(decodeValue, key, bytes);
         if (value === 'damaged') done(new DiskError('EIO', 'a value failed its checksum'), null, 0);
-        else done(null, value, pending.indexOf(tracked, startIndex, value));
+        else done(null, value, this.#pendingReads.indexOf(pending, value));
       },
     };
     this.#hooks.read(read, () => {
       if (wanted()) return true;
-      pending.end(tracked);
+      this.#pendingReads.end(pending);
       return false;
     });
   }

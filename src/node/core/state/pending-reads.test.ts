@@ -15,7 +15,7 @@ function logsOf(length: number): string[][][] {
 /** Decides a log with a read that starts at each index. Returns the key's state at each index, and the reads. */
 function decide(log: string[][], pending: PendingReads) {
   const states: (StoredValue | null)[] = [null];
-  const reads = [pending.begin('key')];
+  const reads = [pending.begin('key', 0)];
   for (const writes of log) {
     const index = states.length;
     let state = states.at(-1) ?? null;
@@ -23,9 +23,8 @@ function decide(log: string[][], pending: PendingReads) {
       state = write === 'put' ? ({ version: index } as StoredValue) : null;
       pending.written('key', index, state);
     }
-    pending.written('other', index, null);
     states.push(state);
-    reads.push(pending.begin('key'));
+    reads.push(pending.begin('key', index));
   }
   return { states, reads };
 }
@@ -34,25 +33,28 @@ it('names an index at which the key held the result, whenever the store performs
   for (const log of logsOf(LENGTH)) {
     const pending = new PendingReads();
     const { states, reads } = decide(log, pending);
-    for (const [startIndex, tracked] of reads.entries()) {
+    for (const [startIndex, read] of reads.entries()) {
       for (const result of states.slice(startIndex)) {
-        const index = pending.indexOf(tracked, startIndex, result);
+        const index = pending.indexOf(read, result);
         if (index < startIndex || states[index] !== result)
           expect.fail(`${JSON.stringify({ log, startIndex, result })} is reported at ${index}`);
       }
-      pending.end(tracked);
+      pending.end(read);
     }
+    expect(pending.isEmpty).toBe(true);
   }
 });
 
-it('tracks a key until its last read has ended', () => {
+it.each([0, 1, 2])('records deletions for the other reads after read %i has ended', (ended) => {
   const pending = new PendingReads();
-  pending.written('key', 1, null);
-  expect(pending.size).toBe(0);
-  const [first, second] = [pending.begin('key'), pending.begin('key')];
-  pending.end(first);
-  pending.written('key', 2, null);
-  expect(pending.indexOf(second, 1, null)).toBe(2);
-  pending.end(second);
-  expect(pending.size).toBe(0);
+  const reads = ['a', 'b', 'a'].map((name) => pending.begin(name, 1));
+  pending.end(reads.splice(ended, 1)[0]!);
+  pending.written('a', 2, null);
+  pending.written('b', 3, null);
+  pending.written('not being read', 4, null);
+  for (const read of reads) {
+    expect(pending.indexOf(read, null)).toBe(read.name === 'a' ? 2 : 3);
+    pending.end(read);
+  }
+  expect(pending.isEmpty).toBe(true);
 });

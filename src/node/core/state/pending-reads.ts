@@ -12,10 +12,8 @@
  */
 import type { StoredValue } from './layout.ts';
 
-/** The state that all pending reads of one key share. */
-export interface TrackedKey {
-  /** The user key, as latin1. */
-  readonly name: string;
+/** The deletions of one key, shared by its pending reads. */
+interface TrackedKey {
   /** The number of pending reads. */
   reads: number;
   /** The index of the last entry that deleted the key while it was tracked, or 0. */
@@ -24,33 +22,52 @@ export interface TrackedKey {
   previouslyDeletedAt: number;
 }
 
-/** The keys of one replica that are being read from the store. */
+/** One read of the store. Only `PendingReads` changes it. */
+export interface PendingRead {
+  /** The user key, as latin1. */
+  readonly name: string;
+  /** The last decided entry when the read began. */
+  readonly startIndex: number;
+  /** Its position in the list of untracked reads, while `tracked` is null. */
+  position: number;
+  /** Null until some key is deleted during the read. */
+  tracked: TrackedKey | null;
+}
+
+/** The pending store reads of one replica. */
 export class PendingReads {
+  /** Reads that began after the last deletion. Most reads end here, which saves them the cost of a map entry. */
+  readonly #untracked: PendingRead[] = [];
+  /** The keys of all other reads. */
   readonly #keys = new Map<string, TrackedKey>();
 
-  /** The number of tracked keys. */
-  get size(): number {
-    return this.#keys.size;
+  /** Whether nothing is held for any read. */
+  get isEmpty(): boolean {
+    return this.#untracked.length === 0 && this.#keys.size === 0;
   }
 
   /** Registers a read of a key that has no unapplied write. The caller must call `end` exactly once. */
-  begin(name: string): TrackedKey {
-    let tracked = this.#keys.get(name);
-    if (tracked === undefined) {
-      tracked = { name, reads: 0, deletedAt: 0, previouslyDeletedAt: 0 };
-      this.#keys.set(name, tracked);
-    }
-    tracked.reads++;
-    return tracked;
+  begin(name: string, startIndex: number): PendingRead {
+    const read: PendingRead = { name, startIndex, position: this.#untracked.length, tracked: null };
+    this.#untracked.push(read);
+    return read;
   }
 
   /** Unregisters a read that has finished, failed or been dropped. */
-  end(tracked: TrackedKey): void {
-    if (--tracked.reads === 0) this.#keys.delete(tracked.name);
+  end(read: PendingRead): void {
+    if (read.tracked !== null) {
+      if (--read.tracked.reads === 0) this.#keys.delete(read.name);
+      return;
+    }
+    const last = this.#untracked.pop()!;
+    if (last === read) return;
+    last.position = read.position;
+    this.#untracked[last.position] = last;
   }
 
   /** Records that the entry at `index` wrote a key, or deleted it if `stored` is null. */
   written(name: string, index: number, stored: StoredValue | null): void {
+    if (stored === null) this.#trackAll();
     const tracked = this.#keys.size === 0 ? undefined : this.#keys.get(name);
     if (tracked === undefined) return;
     if (tracked.deletedAt === index) tracked.deletedAt = tracked.previouslyDeletedAt;
@@ -59,8 +76,16 @@ export class PendingReads {
     tracked.deletedAt = index;
   }
 
-  /** Returns an index at which the key held `stored`, the result of a read that began when `startIndex` was the last decided entry. */
-  indexOf(tracked: TrackedKey, startIndex: number, stored: StoredValue | null): number {
-    return Math.max(startIndex, stored === null ? tracked.deletedAt : stored.version);
+  /** Returns an index at which the key held `stored`, the result of `read`. */
+  indexOf(read: PendingRead, stored: StoredValue | null): number {
+    return Math.max(read.startIndex, stored === null ? (read.tracked?.deletedAt ?? 0) : stored.version);
+  }
+
+  #trackAll(): void {
+    for (let read = this.#untracked.pop(); read !== undefined; read = this.#untracked.pop()) {
+      read.tracked = this.#keys.get(read.name) ?? { reads: 0, deletedAt: 0, previouslyDeletedAt: 0 };
+      read.tracked.reads++;
+      this.#keys.set(read.name, read.tracked);
+    }
   }
 }
