@@ -31,6 +31,7 @@ import { RangeChecks } from './checks/range-checks.ts';
 import { RowChecks } from './checks/row-checks.ts';
 import { SeatChecks } from './checks/seat-checks.ts';
 import { EQUAL_PREFIX, MIXED_PREFIX } from './checks/spread-checks.ts';
+import { CacheClient, hasNearCache } from './clients/cache-client.ts';
 import { RangeReaders } from './clients/range-readers.ts';
 import { isSalted, Salter } from './clients/salter.ts';
 import { TAGGED_COUNTERS, TAGGED_KEYS } from './clients/sim-batch.ts';
@@ -159,6 +160,8 @@ export class Cluster {
   storeUnsure = false;
   readonly salter: Salter;
   readonly readers = new RangeReaders();
+  /** Null in most seeds. */
+  cacheClient: CacheClient | null = null;
   private readonly numbers: ClusterNumbers;
 
   constructor(world: World, shape: ClusterShape, numbers: ClusterNumbers = {}) {
@@ -254,6 +257,15 @@ export class Cluster {
       checks,
       routers: this.routers.map(({ id }) => id),
     });
+  }
+
+  /** Starts a client with a near cache, in some seeds. */
+  startCacheClient(): void {
+    const { world, sessions, nodes, workload, ghosts, checks } = this;
+    if (!hasNearCache(world)) return;
+    const writer = this.addClient('cache-writer', 0, false, true);
+    const routers = this.routers.map(({ id }) => id);
+    this.cacheClient = new CacheClient({ world, sessions, nodes, routers, workload, ghosts, checks, writer });
   }
 
   /** Crashes a node together with its clients' connections. */

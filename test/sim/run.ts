@@ -117,6 +117,7 @@ function run(
       at <= Math.max(1, routedClients),
     );
   cluster.startReaders();
+  cluster.startCacheClient();
   nemesis.start(plan.filter(({ index }) => options.keepFaults?.has(index) ?? true));
   world.run(world.now + durationMs);
   nemesis.heal();
@@ -183,7 +184,7 @@ function requireProgress(cluster: Cluster): void {
 
 /** Clients stop; every voter then applies the whole committed log, and every copy equals the ghost's. */
 function settle(cluster: Cluster): void {
-  const { clients } = cluster;
+  const clients = [...cluster.clients, ...(cluster.cacheClient === null ? [] : [cluster.cacheClient])];
   const world: World = cluster.world;
   for (const client of clients) client.stop();
   cluster.salter.stop();

@@ -23,6 +23,7 @@ import type { World } from '../world.ts';
 import { Floors } from './floors.ts';
 import { type GhostPartition, type KeyState, requestName } from './ghost.ts';
 import type { Invariants } from './invariants.ts';
+import { SeenIndexChecks } from './seen-index.ts';
 import { isSpread, type Pin, SpreadChecks } from './spread-checks.ts';
 
 /** By how much an acknowledgement tells. */
@@ -85,7 +86,7 @@ export interface Operation extends Wish {
 }
 
 /** The slowest clock of a node, to the time of the world. */
-const SLOWEST_CLOCK = 0.95;
+export const SLOWEST_CLOCK = 0.95;
 
 /** Codec tag of everything that simulated clients put. */
 export const CODEC_BYTES = 1;
@@ -127,6 +128,7 @@ export class ClientChecks {
   /** What sessions were told to be lost. */
   private readonly losses = new Set<string>();
   readonly floors: Floors;
+  readonly seenIndex: SeenIndexChecks;
 
   constructor(world: World, ghosts: readonly GhostPartition[], invariants: Invariants) {
     this.world = world;
@@ -134,6 +136,7 @@ export class ClientChecks {
     this.invariants = invariants;
     this.spread = new SpreadChecks(world, ghosts);
     this.floors = new Floors(world, ghosts.length);
+    this.seenIndex = new SeenIndexChecks(world, ghosts);
   }
 
   /** Starts an operation; `inputs`: those of a batch. */
@@ -272,8 +275,16 @@ export class ClientChecks {
     );
   }
 
-  /** Ends a read: it must be at or above everything finished at its start, or what its session had seen by then. */
+  /** Ends a read with the value that the cluster has returned. */
   read(operation: Operation, value: Value): void {
+    const { client, key, seen } = operation;
+    const get = { keyspace: '', key: Buffer.from(key), sessionIndex: seen?.sessionIndex ?? 0 };
+    this.seenIndex.check(client, get, value);
+    this.readResult(operation, value);
+  }
+
+  /** Ends a read, whatever its `seenIndex`: it must be at or above everything finished at its start, or what its session had seen by then. */
+  readResult(operation: Operation, value: Value): void {
     const content = value.found ? contentOf(value) : null;
     const shown = content === null ? {} : { version: value.version, value: content };
     this.end(operation, { result: 'ok', found: value.found, ...shown });
@@ -357,6 +368,7 @@ export class ClientChecks {
 
   /** A node answers a request. Checked when the reply leaves: a later commit is no excuse. */
   replied(node: string, request: Request, clientId: Uint8Array, reply: Reply): void {
+    this.seenIndex.replied(node, request, reply);
     if (reply.result !== 'receipt' || reply.receipt == null || request.operation === 'salt') return;
     const { receipt } = reply;
     const ghost = this.ghost(receipt.partition);

@@ -1,10 +1,10 @@
 /**
  * A simulated client that reads ranges of keys and watches them: the production engine on virtual time, through routers or straight to the nodes. What is asked and
- * what the answers mean is for scanner.ts and watcher.ts.
+ * what the answers mean is for scanner.ts, watcher.ts and cache-client.ts.
  */
 
 import type { ScanPage } from '../../../src/client/calls/results.ts';
-import { createSpec } from '../../../src/client/calls/specs.ts';
+import { asStored, createSpec } from '../../../src/client/calls/specs.ts';
 import { ClientReporter } from '../../../src/client/engine/events.ts';
 import { Operation } from '../../../src/client/engine/operation.ts';
 import { RETRY_DEFAULTS } from '../../../src/client/engine/retry-policy.ts';
@@ -13,7 +13,7 @@ import { asPage } from '../../../src/client/features/scan.ts';
 import { asChanges } from '../../../src/client/features/watch-feed.ts';
 import { NO_BYTES } from '../../../src/common/bytes.ts';
 import type { RingkeepError } from '../../../src/common/errors.ts';
-import type { Changes, ScanOperation, WatchOperation } from '../../../src/wire/protocol/messages.ts';
+import type { Changes, ScanOperation, Value, WatchOperation } from '../../../src/wire/protocol/messages.ts';
 import { guarded, simClock } from '../sim-clock.ts';
 import type { World } from '../world.ts';
 import { type DirectSurroundings, directTransport } from './direct-transport.ts';
@@ -74,8 +74,17 @@ export class RangeClient {
     this.ask({ kind: 'watch', resultOf: asChanges, scan: null, watch }, timeoutMs, done);
   }
 
+  /** Sends a linearizable get, likewise. */
+  get(
+    key: Uint8Array,
+    timeoutMs: number,
+    done: (value: Value | null, error: RingkeepError | null) => void,
+  ): void {
+    this.ask({ kind: 'get', resultOf: asStored, key }, timeoutMs, done);
+  }
+
   private ask<T>(
-    asked: Pick<Operation['spec'], 'kind' | 'resultOf' | 'scan' | 'watch'>,
+    asked: Pick<Operation['spec'], 'kind' | 'resultOf'> & Partial<Operation['spec']>,
     timeoutMs: number,
     done: (result: T | null, error: RingkeepError | null) => void,
   ): void {

@@ -1,0 +1,62 @@
+/**
+ * Compares the result of a get with the ghost at the index that the result names (invariant 10). It runs on every reply that leaves a node,
+ * and again on every result that reaches a client, which covers what routers and the client's engine do in between.
+ */
+import { toLatin1 } from '../../../src/common/bytes.ts';
+import { partitionOf } from '../../../src/common/hash.ts';
+import { userKey } from '../../../src/node/core/state/layout.ts';
+import type { Reply, Request, Value } from '../../../src/wire/protocol/messages.ts';
+import type { World } from '../world.ts';
+import type { GhostPartition } from './ghost.ts';
+
+/** A get, as far as the check needs it. `sessionIndex` is 0 except at the level `session`. */
+interface Get {
+  readonly keyspace: string;
+  readonly key: Uint8Array;
+  readonly sessionIndex: number;
+}
+
+/** The `seenIndex` check of one simulation. */
+export class SeenIndexChecks {
+  readonly #world: World;
+  readonly #ghosts: readonly GhostPartition[];
+
+  constructor(world: World, ghosts: readonly GhostPartition[]) {
+    this.#world = world;
+    this.#ghosts = ghosts;
+  }
+
+  /** Checks the values in a node's reply, if it has any. */
+  replied(node: string, { keyspace, key, get, gets }: Request, reply: Reply): void {
+    const sessionIndex = get?.level === 'READ_SESSION' ? get.sessionIndex : 0;
+    if (reply.value != null) this.check(node, { keyspace, key, sessionIndex }, reply.value);
+    for (const [at, value] of (reply.values?.values ?? []).entries())
+      this.check(node, { keyspace, key: gets!.keys[at]!, sessionIndex }, value);
+  }
+
+  /** Fails the simulation unless `value` is the key's state after exactly the committed entry `value.seenIndex`. */
+  check(place: string, { keyspace, key, sessionIndex }: Get, value: Value): void {
+    const world: World = this.#world;
+    const { found, version, partition, seenIndex, expiresAt } = value;
+    const content = toLatin1(value.value);
+    const fails = (reason: string): string =>
+      `invariant 10: ${place} returns ${toLatin1(key)} as ${found ? `${content} version ${version}` : 'absent'} ` +
+      `with seenIndex p${partition}/${seenIndex}, ${reason}`;
+    world.check(partition === partitionOf(key, this.#ghosts.length), () =>
+      fails("not in the key's partition"),
+    );
+    const ghost = this.#ghosts[partition]!;
+    world.check(seenIndex <= ghost.length, () => fails(`but only ${ghost.length} entries are committed`));
+    world.check(seenIndex >= sessionIndex, () => fails(`but the session has seen ${sessionIndex}`));
+    const state = ghost.stateAt(toLatin1(userKey(keyspace, key)), seenIndex);
+    let isEqual: boolean;
+    if (!found) isEqual = state.kind === 'absent';
+    // The sum of a salted counter includes other partitions; spread-checks.ts checks it.
+    else if (version === 0) isEqual = state.kind === 'counter';
+    else {
+      const isSameWrite = state.kind !== 'absent' && state.index === version;
+      isEqual = isSameWrite && state.content === content && state.expiresAt === expiresAt;
+    }
+    world.check(isEqual, () => fails(`where it is ${state.kind} ${state.content} since ${state.index}`));
+  }
+}
