@@ -132,6 +132,9 @@ describe('an order', () => {
       await expect(lab.ask({ order: 'MOVES_MEMBERSHIP', node: 'n4', membership })).rejects.toThrow(
         'there is no node n4',
       );
+    await expect(lab.ask({ order: 'MOVES_MEMBERSHIP', node: 'n3', membership: 9 as never })).rejects.toThrow(
+      'unknown membership 9',
+    );
     await expect(lab.ask({ order: 'MOVES_MEMBERSHIP', node: 'n3', membership: 'NODE_GONE' })).rejects.toThrow(
       RingkeepError,
     );

@@ -126,6 +126,9 @@ export class MoveOrders {
     const record = this.#context.store.node(id);
     if (membership === 'NODE_GONE' && !isGone(record)) refuse('nodes are forgotten otherwise');
     if (record === null || isGone(record)) refuse(`there is no node ${id}`);
+    // Protobuf passes an enum value that this build does not know on as a number.
+    if (membership !== 'NODE_MEMBER' && membership !== 'NODE_LEAVING')
+      refuse(`unknown membership ${membership}`);
     this.#context.pending.membership.set(id, membership);
     writeNodes(this.#context, now);
   }
