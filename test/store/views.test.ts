@@ -220,6 +220,16 @@ describe('views that retain too much', () => {
     },
   );
 
+  it('are not charged twice for the space that a compaction has just taken', async () => {
+    const space = { freeBytes: 100 * MIB, reserveBytes: 10 * MIB };
+    const fixture = await Fixture.open({ diskSpace: () => space, followMs: 1e9 });
+    await fixture.replace('a', 0);
+    const view = await fixture.view('a', 'snapshot');
+    space.freeBytes = 6 * MIB;
+    await fixture.replace('a', 1);
+    expect(await roundIn(view)).toBe(0);
+  });
+
   it('do not include scrubs, which keep only the recent rows of their own range', async () => {
     const fixture = await Fixture.open({ viewMemoryBytesMax: 5 * MIB });
     const views: StoreView[] = [];

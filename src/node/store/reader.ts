@@ -95,8 +95,8 @@ export class StoreReader {
     if (this.#closed.signal.aborted) throw closedError();
     if (this.#damage !== null) throw this.#damage;
     await this.tables.follow().catch((error: unknown) => {
-      // The disk may be full, and views may hold the space that is missing.
-      this.views.enforceCaps();
+      // Views may hold the space that is missing.
+      if (error instanceof DiskError && error.code === 'ENOSPC') this.views.enforceCaps();
       this.fail(error);
     });
     this.dropRecent(this.tables.set.list.flushed);

@@ -74,27 +74,30 @@ export class Slab {
   }
 
   /** Yields the versions in a range whose sequence numbers are at most `newest`. */
-  *run({ from, to, reverse }: RunRange, newest: number): Generator<Versions> {
+  *run(range: RunRange, newest: number): Generator<Versions> {
+    const { reverse } = range;
     if (this.#firstSequence > newest) return;
-    const order = this.#ordered();
-    const bound = (key: Uint8Array) =>
-      firstNotBefore(order.length, (at) => this.#compare(order[at]!, key) < 0);
-    for (let rest = order.subarray(bound(from), bound(to)); rest.length > 0; ) {
+    for (let rest = this.#rowsIn(range); rest.length > 0; ) {
       yield this.#versions(reverse ? rest.subarray(-RUN_ROWS) : rest.subarray(0, RUN_ROWS), newest);
       rest = reverse ? rest.subarray(0, -RUN_ROWS) : rest.subarray(RUN_ROWS);
     }
   }
 
   /** Returns the writes to a range whose sequence numbers are at most `newest`, in the order in which they were made. */
-  writesTo({ from, to }: RowRange, newest: number): StoreWrite[] {
-    const writes: StoreWrite[] = [];
-    const rows = Math.min(this.#rows, newest - this.#firstSequence + 1);
-    for (let row = 0; row < rows; row++) {
-      if (this.#compare(row, from) < 0 || this.#compare(row, to) >= 0) continue;
-      const key = this.#bytes.subarray(this.#starts[2 * row], this.#starts[2 * row + 1]);
-      writes.push({ key, value: this.#value(row) });
-    }
-    return writes;
+  writesTo(range: RowRange, newest: number): StoreWrite[] {
+    const rows = this.#rowsIn(range).filter((row) => this.#firstSequence + row <= newest);
+    return Array.from(rows.sort(), (row) => ({
+      key: this.#bytes.subarray(this.#starts[2 * row], this.#starts[2 * row + 1]),
+      value: this.#value(row),
+    }));
+  }
+
+  /** Returns the rows in a range, by key. */
+  #rowsIn({ from, to }: RowRange): Uint16Array {
+    const order = this.#ordered();
+    const bound = (key: Uint8Array) =>
+      firstNotBefore(order.length, (at) => this.#compare(order[at]!, key) < 0);
+    return order.subarray(bound(from), bound(to));
   }
 
   #versions(rows: Uint16Array, newest: number): Versions {

@@ -70,6 +70,13 @@ function retainedBy(state: StoreState, counted: ReadonlySet<Slab | Table>): Reta
   };
 }
 
+/** Returns the size of the tables that some views retain and the store no longer uses. */
+function replacedTableBytes(views: readonly View[], current: StoreState): number {
+  const tables = new Set(views.flatMap(({ state }) => [...state!.tables.byNumber.values()]));
+  for (const table of current.tables.byNumber.values()) tables.delete(table);
+  return [...tables].reduce((sum, table) => sum + table.entry.bytes, 0);
+}
+
 /** Returns a state that shows the same within a range, and whose slabs have no other rows. */
 function withOwnSlabs({ tables, slabs, sequence }: StoreState, range: RowRange): StoreState {
   const copy = new RecentRows(0);
@@ -133,13 +140,14 @@ export class OpenViews {
       return;
     }
     const current = this.#current();
-    const caps = this.#diskCaps(current, of('snapshot')[0]);
     const isUnchanged = this.#countedAt?.tables === current.tables && this.#countedAt.slabs === current.slabs;
-    if (isUnchanged && this.#diskBytes <= caps.others) return;
+    const retainedBytes = isUnchanged ? this.#diskBytes : replacedTableBytes(scoped, current);
+    const caps = this.#diskCaps(current, retainedBytes, of('snapshot')[0]);
+    if (isUnchanged && retainedBytes <= caps.others) return;
     [this.#memoryBytes, this.#diskBytes] = [0, 0];
     const counted = new Set(retainedBy(current, new Set()).parts);
     for (const view of [...of('snapshot'), ...of('scrub')]) {
-      this.#dropOtherRows(view, current);
+      this.#dropOtherRows(view, counted);
       this.#admit(view, counted, view.scope!.purpose === 'snapshot' ? caps.snapshots : caps.others);
     }
     let isFull = false;
@@ -187,13 +195,14 @@ export class OpenViews {
   }
 
   /**
-   * Slabs have the rows of all partitions, so a dozen scrubs could not all retain theirs. Each copies its own rows instead.
-   * Read views do not, because there can be hundreds of the same partition, which share their slabs.
+   * Slabs have the rows of all partitions, so a dozen scrubs could not all retain theirs. Beyond half of the memory cap,
+   * each copies its own rows instead. Read views do not: there can be hundreds of one partition, which share their slabs.
    */
-  #dropOtherRows(view: View, current: StoreState): void {
-    const state = view.state!;
-    if (view.hasOwnSlabs || state.slabs.every((slab) => current.slabs.includes(slab))) return;
-    view.state = withOwnSlabs(state, view.scope!.range);
+  #dropOtherRows(view: View, counted: ReadonlySet<Slab | Table>): void {
+    const { memoryBytes } = retainedBy(view.state!, counted);
+    const fits = memoryBytes === 0 || this.#memoryBytes + memoryBytes <= this.#options.viewMemoryBytesMax / 2;
+    if (fits || view.hasOwnSlabs) return;
+    view.state = withOwnSlabs(view.state!, view.scope!.range);
     view.hasOwnSlabs = true;
   }
 
@@ -202,12 +211,19 @@ export class OpenViews {
    * Snapshots get all of that and half of the reserve: the node then refuses writes, and so stops compacting, before it
    * gives up a transfer that may be what frees its disk. The oldest snapshot also fits if the store has shrunk.
    */
-  #diskCaps(current: StoreState, oldestSnapshot: View | undefined): { snapshots: number; others: number } {
+  #diskCaps(
+    current: StoreState,
+    retainedBytes: number,
+    oldestSnapshot: View | undefined,
+  ): { snapshots: number; others: number } {
     const { viewDiskBytes, diskSpace } = this.#options;
     const { freeBytes = Number.POSITIVE_INFINITY, reserveBytes = 0 } = diskSpace?.() ?? {};
-    const bySize = Math.max(viewDiskBytes, current.tables.bytes, oldestSnapshot?.state?.tables.bytes ?? 0);
-    const writable = freeBytes + this.#diskBytes - reserveBytes;
-    const capped = (bytes: number): number => Math.max(0, Math.min(bySize, bytes));
-    return { snapshots: capped(writable + reserveBytes / 2), others: capped(writable / 2) };
+    const bySize = Math.max(viewDiskBytes, current.tables.bytes);
+    const snapshotBytes = oldestSnapshot?.state?.tables.bytes ?? 0;
+    const writable = freeBytes + retainedBytes - reserveBytes;
+    return {
+      snapshots: Math.min(Math.max(bySize, snapshotBytes), writable + reserveBytes / 2),
+      others: Math.min(bySize, Math.max(0, writable / 2)),
+    };
   }
 }

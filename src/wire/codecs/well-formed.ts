@@ -53,14 +53,22 @@ const VARINT_BYTES_MAX = 10;
 const VARINT32_BYTES_MAX = 5;
 
 /** Returns the layout of a protobufjs type. `stringsAs: 'bytes'` is for a type that declares binary fields as strings. */
-export function layoutOf(message: Type, stringsAs: 'string' | 'bytes' = 'string'): Layout {
+export function layoutOf(
+  message: Type,
+  stringsAs: 'string' | 'bytes' = 'string',
+  within: readonly Type[] = [],
+): Layout {
+  assert(
+    !within.includes(message),
+    `${message.fullName} is recursive, which the check for malformed messages does not support`,
+  );
   const typeOf = (field: Field): Scalar | Layout => {
     assert(!field.map, `${field.fullName} is a map, which the check for malformed messages does not support`);
     field.resolve();
     const { type, resolvedType } = field;
     if (resolvedType === null) return type === 'string' ? stringsAs : (type as Scalar);
     // An enum is an int32 on the wire.
-    return 'fieldsArray' in resolvedType ? layoutOf(resolvedType, stringsAs) : 'int32';
+    return 'fieldsArray' in resolvedType ? layoutOf(resolvedType, stringsAs, [...within, message]) : 'int32';
   };
   return Object.fromEntries(
     message.fieldsArray.map((field) => [field.id, { type: typeOf(field), repeated: field.repeated }]),
