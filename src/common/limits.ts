@@ -5,7 +5,7 @@
 
 /** Protocol versions this build speaks, inclusive; what each adds is in wire/protocol/versions.ts. */
 export const PROTOCOL_MIN = 1;
-export const PROTOCOL_MAX = 5;
+export const PROTOCOL_MAX = 6;
 /** The first version with scrubs on demand. */
 export const SCRUB_PROTOCOL = 2;
 /** The first version that knows salts. */
@@ -16,6 +16,10 @@ export const RANGE_PROTOCOL = 4;
 export const RUN_PROTOCOL = 5;
 export const FRAMES_PROTOCOL = 5;
 export const REST_PROTOCOL = 5;
+/** The last version whose log entries need no protocol gate. A cluster whose record names no gate is at this one. */
+export const UNGATED_PROTOCOL = 5;
+/** The first version whose writes treat expired keys as absent. It is switched on by the protocol gate. */
+export const EXPIRY_PROTOCOL = 6;
 /** Copies that a hot key can have. */
 export const SALT_COPIES_MAX = 8;
 /** A node salts a key by itself that is read so often: below that one processor does more for it alone than several do together. */
@@ -69,11 +73,13 @@ export const LEASE_TTL_MS = 5_000;
 export const LEASE_TTL_MS_MIN = 1_000;
 export const LEASE_TTL_MS_MAX = 300_000;
 /**
- * Values that one log entry ends, and bytes of their keys: their versions are read before it is decided, so more of them would hold
- * up what is behind it. A partition ends one such entry per tick at most.
+ * Keys that one log entry expires, and bytes of their rows. Their values are read before the entry is decided, so more of them would
+ * hold up the writes behind it. A round of expiry is one such entry, unless writes add expiry times faster than that.
  */
-export const EXPIRY_KEYS_MAX = 128;
+export const EXPIRY_KEYS_MAX = 512;
 export const EXPIRY_BYTES_MAX = 64 * 1024;
+/** Bytes of the expiry rows that one round reads at most, however fast writes add them: a quarter of what a node may have unapplied. */
+export const EXPIRY_ROUND_BYTES_MAX = 8 * 1024 * 1024;
 /** A leader looks for what is due that often, ms, while there is little of it. */
 export const EXPIRY_INTERVAL_MS = 100;
 /** Writes per partition that a session may have been told of at `leader` in different epochs without having seen them since. */

@@ -4,6 +4,7 @@
  * INVARIANT: a record is replaced only by a newer one: a higher epoch, or the same epoch and a higher revision.
  */
 
+import { UNGATED_PROTOCOL } from './limits.ts';
 import {
   ACK_DEFAULTS,
   type AckLevel,
@@ -33,6 +34,7 @@ export function joined(before: Topology | null, change: Topology): Topology {
     ...(access && { access }),
     acks: change.acks ?? before.acks ?? null,
     moves: change.moves ?? before.moves ?? null,
+    protocolGate: change.protocolGate || before.protocolGate || 0,
     routers: change.routers?.length ? change.routers : (before.routers ?? []),
     nodes: [...before.nodes, ...change.nodes],
     records: [...before.records, ...change.records],
@@ -54,6 +56,8 @@ export class TopologyCache {
   routers: readonly RouterRecord[] = [];
   /** The latest that was told. */
   access: StoredAccess | null = null;
+  /** The highest protocol version whose log entries leaders may append. */
+  protocolGate = UNGATED_PROTOCOL;
   #keyspaceAcks: ReadonlyMap<string, AckLevel> = new Map();
   readonly #nodes = new Map<string, NodeRecord>();
   readonly #records = new Map<number, PartitionRecord>();
@@ -84,6 +88,7 @@ export class TopologyCache {
     }
     if (topology.full || topology.moves) this.moves = topology.moves ?? MOVE_SETTINGS;
     if (topology.full || topology.routers?.length) this.routers = topology.routers ?? [];
+    if (topology.full || topology.protocolGate) this.protocolGate = topology.protocolGate || UNGATED_PROTOCOL;
     this.access = laterAccess(this.access, topology.access);
     this.revision = Math.max(this.revision, topology.revision);
     for (const node of topology.nodes) noteNode(this.#nodes, node);
@@ -108,6 +113,7 @@ export class TopologyCache {
       acks: this.#acks,
       moves: this.moves,
       routers: this.routers,
+      protocolGate: this.protocolGate,
       ...(this.access && { access: this.access }),
       nodes: [...this.#nodes.values()],
       records: [...this.#records.values()].sort((a, b) => a.partition - b.partition),

@@ -57,6 +57,8 @@ export interface NodeRecord {
   readonly formerRuns: readonly FormerRun[];
   /** Absent: NODE_MEMBER. */
   readonly membership?: Membership;
+  /** The highest protocol version that this run speaks. Absent or 0: it was admitted by a router that does not record it. */
+  readonly protocol?: number;
 }
 
 /** Whether a node is given replicas: a member is, a leaving one gives all of its own away, one that is gone was forgotten. */
@@ -158,7 +160,7 @@ export function withoutAccess<T extends Topology | null | undefined>(topology: T
 
 /** Returns a change that tells nothing but `news`. */
 export function changeOf(topology: Topology, news: Pick<Topology, 'routers' | 'access'>): Topology {
-  const nothing = { nodes: [], records: [], acks: null, moves: null, routers: [] };
+  const nothing = { nodes: [], records: [], acks: null, moves: null, routers: [], protocolGate: 0 };
   return { ...withoutAccess(topology), full: false, ...nothing, ...news };
 }
 
@@ -179,6 +181,11 @@ export interface Topology {
   readonly routers?: readonly RouterRecord[];
   /** None: as before. It has hashes of secrets: only nodes and routers are told it, and only by TLS. */
   readonly access?: StoredAccess | null;
+  /**
+   * The highest protocol version whose log entries leaders may append, because every node speaks it. None or 0: in a change, as before; in
+   * a full topology, `UNGATED_PROTOCOL`.
+   */
+  readonly protocolGate?: number;
 }
 
 /** Returns the number of replicas that make a quorum of `voters` voters. */

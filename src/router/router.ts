@@ -172,7 +172,8 @@ class Router {
 
   #makeDesk(): ControlDesk {
     const { surroundings } = this.#options;
-    const options = { storeRetryMs: STORE_RETRY_MS, ...this.#options.controller };
+    const { protocolMax } = this.#settings;
+    const options = { storeRetryMs: STORE_RETRY_MS, protocolMax, ...this.#options.controller };
     const random = createRandom(surroundings?.seed ?? randomInt(2 ** 47));
     return new ControlDesk({
       makeController: () => new Controller({ random, bootstrap: this.#settings.bootstrap, options }),

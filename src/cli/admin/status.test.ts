@@ -98,6 +98,7 @@ describe('showStatus', () => {
       waitingFor: '',
       nodes: [],
       partitions: [],
+      protocolGate: null,
     };
     expect(empty).toEqual({
       ...nothing,

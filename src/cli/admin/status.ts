@@ -108,6 +108,8 @@ export interface ShownStatus extends ShownControl {
   readonly replicationFactor: number;
   /** The highest protocol version that the router speaks; null if it does not say. */
   readonly protocol: number | null;
+  /** The highest protocol version whose log entries leaders may append; null if the router does not say. */
+  readonly protocolGate: number | null;
   /** What the controller waits for; empty when it waits for nothing. */
   readonly waitingFor: string;
   /** At which level writes are acknowledged that name none. */
@@ -236,6 +238,7 @@ export function showStatus(status: StatusReply, words: OwnWords = {}): ShownStat
     clusterId,
     replicationFactor,
     protocol,
+    protocolGate: status.topology?.protocolGate || null,
     waitingFor,
     acks: showAcks(acks),
     ...showControl(status, routers),

@@ -183,6 +183,15 @@ describe('the order', () => {
       expect(planUpgrade(change(all), TARGET).state).toBe('waiting');
   });
 
+  it('names an old node that is away and keeps the protocol gate down', () => {
+    const upgraded = inTopology(() => ({ protocolGate: 4 }))(cluster(undefined, { n0: '' }));
+    const nodes = new Map([...upgraded.nodes].map(([id, word]) => [id, { ...word, version: NEW }]));
+    const routers = upgraded.routers.map((one) => ({ ...one, version: NEW }));
+    const { state, warnings } = planUpgrade(down('n0')({ ...upgraded, nodes, routers }), TARGET);
+    expect(state).toBe('complete');
+    expect(warnings).toContain('protocol 5 stays switched off until n0 is upgraded or forgotten');
+  });
+
   it('leaves out a node that is away without replicas, and one that was forgotten', () => {
     const survey = down('n0')(cluster(undefined, { n0: '' }));
     expect(planUpgrade(survey, TARGET)).toMatchObject({

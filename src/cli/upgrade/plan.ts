@@ -117,6 +117,19 @@ function stepWarnings(survey: Survey, step: Step, target: Target): readonly stri
   return [];
 }
 
+/** Names the nodes that keep the protocol gate down after all that runs was upgraded. */
+function gateWarnings({ topology }: Survey, steps: readonly Step[], target: Target): string[] {
+  const gate = topology?.protocolGate || target.protocol;
+  if (gate >= target.protocol || steps.some(({ state }) => state === 'pending')) return [];
+  const away = new Set(
+    steps.filter(({ kind, state }) => kind === 'node' && state === 'unknown').map(({ id }) => id),
+  );
+  const old = topology!.nodes.filter(({ id, protocol = 0 }) => away.has(id) && protocol < target.protocol);
+  return old.map(
+    ({ id }) => `protocol ${target.protocol} stays switched off until ${id} is upgraded or forgotten`,
+  );
+}
+
 function waitsBefore(survey: Survey, all: readonly Step[], step: Step | undefined, target: Target): Wait[] {
   const control = controlWaits(survey);
   if (control.length > 0) return control;
@@ -131,7 +144,8 @@ export function planUpgrade(survey: Survey, target: Target): Plan {
   const all = stepsOf(survey, target);
   const first = all.find(({ state }) => state === 'pending');
   const waits = waitsBefore(survey, all, first, target);
-  const warnings = [...new Set(all.flatMap((step) => stepWarnings(survey, step, target)))];
+  const ofSteps = new Set(all.flatMap((step) => stepWarnings(survey, step, target)));
+  const warnings = [...ofSteps, ...gateWarnings(survey, all, target)];
   const next = first !== undefined && waits.length === 0 ? { ...first, state: 'next' as const } : null;
   const state = waits.length > 0 ? 'waiting' : next === null ? 'complete' : 'ready';
   const steps = all.map((step) => (step === first ? (next ?? step) : step));

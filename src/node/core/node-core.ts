@@ -202,10 +202,18 @@ export class NodeCore implements Host {
       known === null || topology.clusterId === known.clusterId || topology.clusterId === '',
       'the shell refuses the topology of another cluster',
     );
+    const gateBefore = this.protocolGate;
     const news = this.#cache.merge(topology);
+    const { protocolGate } = this;
     const { nodes, routers = [], acks, moves, access } = topology;
-    if (news.length + nodes.length + routers.length > 0 || acks || moves || access) {
-      const change = { ...topology, full: false, records: news };
+    if (
+      news.length + nodes.length + routers.length > 0 ||
+      acks ||
+      moves ||
+      access ||
+      protocolGate !== gateBefore
+    ) {
+      const change = { ...topology, full: false, records: news, protocolGate };
       this.#effects.topologyChanged = joined(this.#effects.topologyChanged, change);
     }
     if (this.#admitted) for (const record of news) this.replicas.onRecord(record);
@@ -532,6 +540,10 @@ export class NodeCore implements Host {
 
   records(): Iterable<PartitionRecord> {
     return this.#cache.allRecords();
+  }
+
+  get protocolGate(): number {
+    return this.#cache.protocolGate;
   }
 
   get partitionCount(): number {

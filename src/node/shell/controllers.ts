@@ -41,8 +41,13 @@ export interface ControllerEvents {
   refused(error: RingkeepError): void;
 }
 
-/** What dialing again does not get over. */
-const REFUSALS: ReadonlySet<string> = new Set(['WRONG_CLUSTER', 'WRONG_NODE', 'ROLLED_BACK']);
+/** Refusals that need an operator: dialing again does not help. */
+const REFUSALS: ReadonlySet<string> = new Set([
+  'WRONG_CLUSTER',
+  'WRONG_NODE',
+  'ROLLED_BACK',
+  'VERSION_MISMATCH',
+]);
 
 /** The way to one router. */
 interface Link {

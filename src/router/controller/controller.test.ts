@@ -95,6 +95,7 @@ describe('a new cluster', () => {
     controller.nodeAttached(cluster.now, 'n9', {
       incarnation: 'x',
       boot: 1,
+      protocol: cluster.node('n1').protocol,
       register: {
         address: 'a',
         clientAddress: 'b',

@@ -36,10 +36,13 @@ import {
   type NodeAttachment,
   Outbox,
   PartitionState,
+  protocolGate,
+  refuseBelowGate,
   refuseRun,
   type Settled,
   type StoreEntry,
   type StoreKey,
+  stepProtocolGate,
   writeNodes,
 } from './state/index.ts';
 import { type ControllerStatus, statusOf } from './status.ts';
@@ -123,6 +126,7 @@ export class Controller {
     assert(this.#formation.mode !== 'starting', 'the controller is loaded before nodes attach');
     const cluster = this.#context.store.cluster();
     if (cluster !== null && !this.#belongs(id, attachment, cluster.clusterId)) return;
+    if (refuseBelowGate(this.#context, id, attachment.protocol)) return;
     this.#context.nodes.attach(now, id, attachment, this.#context.store.node(id)?.run ?? '');
     this.#context.quietSince = now;
     const { incarnation, boot } = attachment;
@@ -297,6 +301,7 @@ export class Controller {
       records: cluster === null ? [] : records,
       acks: this.#context.store.acks(),
       moves: this.#context.store.moveSettings(),
+      protocolGate: protocolGate(this.#context),
       ...(cluster?.access && { access: cluster.access }),
     };
   }
@@ -368,6 +373,7 @@ export class Controller {
       return;
     }
     writeNodes(this.#context, now);
+    stepProtocolGate(this.#context);
     stepAccess(this.#context);
     stepAcks(this.#context);
     stepConfiguration(this.#context);

@@ -45,9 +45,10 @@ export class NodeStream {
 
   /** What the controller core is told when the node comes. */
   attachment(): NodeAttachment {
-    const { incarnation, boot, clusterId } = this.hello;
+    const { incarnation, boot, clusterId, protocolMax: protocol } = this.hello;
     const { register, topology: knownTopology } = this.#opening;
-    return { incarnation, boot, register, clusterId, reports: [...this.#reports.values()], knownTopology };
+    const reports = [...this.#reports.values()];
+    return { incarnation, boot, protocol, register, clusterId, reports, knownTopology };
   }
 
   /** The newest report of a replica, if there is one. */

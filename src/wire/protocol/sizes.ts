@@ -172,12 +172,12 @@ export function sizeOfRouters(routers: Topology['routers'] = []): number {
 
 /** Estimates the encoded bytes of a topology. */
 export function sizeOfTopology(topology: Topology): number {
-  let size = 108 + 3 * (topology.clusterId + (topology.moves?.leaderZone ?? '')).length;
+  let size = 114 + 3 * (topology.clusterId + (topology.moves?.leaderZone ?? '')).length;
   size += sizeOfRouters(topology.routers) + (topology.access ? 24 + 3 * topology.access.policy.length : 0);
   for (const { keyspace } of topology.acks?.keyspaces ?? []) size += 16 + 3 * keyspace.length;
   for (const node of topology.nodes) {
     const texts = node.id + node.incarnation + node.address + node.clientAddress + node.zone + node.reason;
-    size += 100 + 3 * texts.length;
+    size += 106 + 3 * texts.length;
   }
   for (const record of topology.records) {
     size += 140 + 3 * record.reservationId.length;

@@ -10,6 +10,8 @@
  *     4   of requests: watches, and scans with a range, a direction, a bound of rows, or a read view
  *     5   of requests: runs (Request.gets, BatchOperation.run); frames (dial/frames.ts); AppendReply.reads_stale, and
  *         with it rare heartbeats to followers who lack nothing
+ *     6   log entries that check expiry (core/state/entry.ts). They are not cut here: leaders append them only behind the protocol
+ *         gate (router/controller/state/protocol-gate.ts)
  *
  * A version that is added here gets a number in limits.ts, and its predecessor stays, behind `--protocol-max` (docs/UPGRADES.md).
  * INVARIANT: a leader that speaks version 1 takes whatever names its round for a hash, so nothing without one is sent to it: equal

@@ -181,7 +181,7 @@ export class ScriptedCluster {
       };
       const reports = node.reports();
       run.controller.nodeAttached(this.now, node.id, {
-        ...{ incarnation, boot, clusterId, register, reports },
+        ...{ incarnation, boot, protocol: node.protocol, clusterId, register, reports },
         knownTopology: known,
       });
       run.reported.set(node.id, JSON.stringify(reports));

@@ -3,6 +3,7 @@
  * docs/internals/protocol.md; replication is done by `ScriptedCluster` in one piece. Logs are exact, so the cluster can
  * check that no committed entry is ever missing from an established leader.
  */
+import { PROTOCOL_MAX } from '../../../src/common/limits.ts';
 import { mayCreateReplica } from '../../../src/common/replica-id.ts';
 import type { PartitionRecord, Replica, Topology } from '../../../src/common/topology.ts';
 import { neverLed } from '../../../src/router/controller/state/record-rules.ts';
@@ -44,6 +45,8 @@ export class ScriptedNode {
   zone: string;
   incarnation: string;
   boot = 1;
+  /** The highest protocol version that it speaks. */
+  protocol: number = PROTOCOL_MAX;
   up = true;
   draining = false;
   diskFull = false;

@@ -50,6 +50,11 @@ export interface Host {
   /** Bytes of applied entries that one replica may keep in memory for followers. */
   readonly logCacheBytes: number;
   readonly protocols: PeerProtocols;
+  /**
+   * The highest protocol version whose entries a leader may append, as the controller last pushed it. It can fall again. Never use it to
+   * decide an entry: replicas hear of it at different times.
+   */
+  readonly protocolGate: number;
   appendWal(record: WalAppend): number;
   readWal(effect: WalReadEffect): void;
   store(effect: StoreEffect): void;

@@ -6,6 +6,7 @@
  * after every partition's, so a partition record that is missing beside it was lost, not forgotten.
  * INVARIANT: an old cluster is brought back into an empty store only, never beside the records of a begun new one.
  */
+import { UNGATED_PROTOCOL } from '../../../common/limits.ts';
 import { ACK_DEFAULTS, laterAccess, type StoredAccess } from '../../../common/topology.ts';
 import { placePartitions } from '../replicas/index.ts';
 import {
@@ -15,6 +16,7 @@ import {
   emit,
   type NodeState,
   type StoreEntry,
+  supportedProtocol,
 } from '../state/index.ts';
 
 /** Where the formation stands: `waitingFor` is for operators, and empty when nothing is waited for. */
@@ -76,6 +78,7 @@ function bringBack(context: Context, nodes: readonly NodeState[]): Formation {
       replicationFactor,
       acks,
       moves,
+      protocolGate: Math.min(newest.protocolGate || UNGATED_PROTOCOL, supportedProtocol(context)),
       ...(access && { access }),
     });
   }
@@ -108,7 +111,8 @@ function form(context: Context, nodes: readonly NodeState[], clusterId: string):
     emit(context, 'info', 'cluster_formed', { clusterId, partitions, replicationFactor });
     const acks = { ...ACK_DEFAULTS, cluster: bootstrap.ack ?? ACK_DEFAULTS.cluster };
     const moves = bootstrap.moves ?? null;
-    context.store.writeCluster({ clusterId, partitions, replicationFactor, acks, moves });
+    const protocolGate = supportedProtocol(context);
+    context.store.writeCluster({ clusterId, partitions, replicationFactor, acks, moves, protocolGate });
     return { mode: 'forming', waitingFor: 'the cluster record' };
   }
   const placement = placePartitions({

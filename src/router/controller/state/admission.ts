@@ -80,6 +80,7 @@ function sameNode(a: NodeRecord, b: NodeRecord): boolean {
   const fields = ['incarnation', 'boot', 'address', 'clientAddress', 'zone', 'alive', 'pid', 'run'] as const;
   return (
     fields.every((field) => a[field] === b[field]) &&
+    a.protocol === b.protocol &&
     (a.membership ?? 'NODE_MEMBER') === (b.membership ?? 'NODE_MEMBER')
   );
 }

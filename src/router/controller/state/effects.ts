@@ -25,8 +25,8 @@ export interface ControllerEvent {
   readonly [field: string]: string | number | boolean;
 }
 
-/** Why a node's stream is ended. UNAVAILABLE: it may attach again; the others are final for its process. */
-export type RejectionCode = 'WRONG_CLUSTER' | 'ROLLED_BACK' | 'UNAVAILABLE';
+/** Why a node's stream is ended. After UNAVAILABLE and VERSION_MISMATCH it may attach again; the others are final for its process. */
+export type RejectionCode = 'WRONG_CLUSTER' | 'ROLLED_BACK' | 'UNAVAILABLE' | 'VERSION_MISMATCH';
 
 /** What is to be sent to nodes and to the log. */
 export class Outbox {

@@ -23,6 +23,7 @@ export {
 } from './effects.ts';
 export type { NodeAttachment, NodeState } from './nodes.ts';
 export { type BootstrapOptions, CONTROLLER_DEFAULTS, type ControllerOptions } from './options.ts';
+export { protocolGate, refuseBelowGate, stepProtocolGate, supportedProtocol } from './protocol-gate.ts';
 export {
   bootstrapRecord,
   checkRebuilt,

@@ -15,6 +15,8 @@ import { type DetectorOptions, FailureDetector, type Verdict } from './failure-d
 export interface NodeAttachment {
   readonly incarnation: string;
   readonly boot: number;
+  /** The highest protocol version that the node speaks. */
+  readonly protocol: number;
   readonly register: Register;
   /** The cluster the node belongs to; empty before it has joined one. */
   readonly clusterId: string;
@@ -260,8 +262,8 @@ export class NodeRegistry {
     const node = this.#nodes.get(id);
     if (node?.attached !== true) return null;
     const { alive, reason } = this.verdict(id);
-    const { incarnation, boot, run, register } = node;
+    const { incarnation, boot, run, register, protocol } = node;
     const { address, clientAddress, zone, pid } = register;
-    return { id, incarnation, boot, address, clientAddress, zone, alive, reason, pid, run };
+    return { id, incarnation, boot, address, clientAddress, zone, alive, reason, pid, run, protocol };
   }
 }

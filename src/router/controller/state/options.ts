@@ -1,5 +1,5 @@
 /** What a controller can be tuned by: each number with its meaning, its default and the reason for that. */
-import { SEAL_GRACE_MS } from '../../../common/limits.ts';
+import { PROTOCOL_MAX, SEAL_GRACE_MS } from '../../../common/limits.ts';
 import type { AckLevel, MoveSettings } from '../../../common/topology.ts';
 import type { DetectorOptions } from './failure-detector.ts';
 
@@ -68,6 +68,8 @@ export const CONTROLLER_DEFAULTS = {
   restAfterMs: 4_000,
   /** Keys in one compare-and-swap while the cluster is formed (etcd allows 128 operations). */
   bootstrapChunk: 100,
+  /** The highest protocol version that the router speaks. The protocol gate is never above it. */
+  protocolMax: PROTOCOL_MAX as number,
 };
 
 /** All that a controller goes by. */

@@ -21,6 +21,8 @@ export interface ClusterRecord {
   readonly rebalance?: MovePlan | null;
   /** None: `FIRST_POLICY`. */
   readonly access?: StoredAccess;
+  /** See protocol-gate.ts. None, as in records of earlier versions: `UNGATED_PROTOCOL`. */
+  readonly protocolGate?: number;
 }
 
 /** One voter changes its node; without `from` one is added, without `to` one is given up. */
