@@ -2,6 +2,7 @@
 import { existsSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { connect } from '../../src/client/index.ts';
+import { PROTOCOL_MAX } from '../../src/common/limits.ts';
 import { type ClusterOptions, startCluster } from '../../src/testing/index.ts';
 import { eventually, openCluster } from '../support/cluster.ts';
 import { runProgram } from '../support/command.ts';
@@ -15,6 +16,11 @@ function run(code: string) {
 }
 
 describe('startCluster', () => {
+  it('makes a cluster whose protocol gate is raised from the start', async () => {
+    const cluster = await openCluster();
+    expect(await cluster.topology()).toMatchObject({ protocolGate: PROTOCOL_MAX });
+  });
+
   it('makes clusters side by side, of the shape and the seed that are asked for', async () => {
     const shape = { nodes: 4, replicationFactor: 2, partitions: 7, ack: 'all', seed: 5 } as const;
     const [one, other] = await Promise.all([openCluster(shape), openCluster(shape)]);

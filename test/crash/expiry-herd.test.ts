@@ -10,7 +10,7 @@ import { startCluster } from '../support/processes.ts';
 const PARTITIONS = 4;
 const VALUES = 20_000;
 const TTL_MS = 12_000;
-/** Values that one partition ends in a second at least, on a busy machine too; docs/CLIENT.md states what it does on a quiet one. */
+/** Values that one partition ends in a second at least, on a busy machine too. */
 const ENDED_PER_SECOND = 250;
 const STALL_MS = 1_500;
 const SAMPLE = 1_000;

@@ -4,6 +4,7 @@
  */
 import { CLIENT_MUTANTS } from './clients.ts';
 import { CONTROLLER_MUTANTS } from './controller.ts';
+import { EXPIRY_MUTANTS } from './expiry.ts';
 import type { Mutant } from './mutant.ts';
 import { READ_MUTANTS } from './reads.ts';
 import { REPLICATION_MUTANTS } from './replication.ts';
@@ -22,4 +23,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...READ_MUTANTS,
   ...RUN_MUTANTS,
   ...REST_MUTANTS,
+  ...EXPIRY_MUTANTS,
 ];

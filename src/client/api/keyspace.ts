@@ -206,7 +206,7 @@ export class Keyspace<T = unknown> {
   }
 
   /**
-   * Lets what a key holds go after `ttlMs` from now, whatever time it had. It gets a new version. If the key is absent, or a
+   * Lets what a key holds go after `ttlMs` from now, whatever time it had. It gets a new version. If the key is absent or has expired, or a
    * condition does not hold, the receipt says `applied: false`. Not with `ack: 'leader'` (CONDITION_UNSUPPORTED).
    *
    * @example

@@ -193,8 +193,9 @@ export class ReplicaDriver {
 
   #decided(entry: Entry, result: WriteResult | null): void {
     if (this.leadership !== null) {
-      const { leader, writes, salting } = this.leadership;
+      const { leader, writes, salting, expiry } = this.leadership;
       writes.decided(entry, result);
+      if (entry.command.kind === 'expireKeys') expiry.decided(entry.index);
       if (leader.gate !== null || isSaltCommand(entry.command)) salting.decided(entry);
     }
     if (entry.command.kind === 'scrub') this.scrubs.start(entry.index);

@@ -62,11 +62,11 @@ const command = fc.oneof(
     due: fc.array(fc.record({ key: bytes, expiresAt: safe }), { maxLength: 20 }),
   }),
 );
-export const entries: fc.Arbitrary<Entry> = fc.record({
+const fields = fc.record({
   epoch: safe,
   index: fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER }),
   timestamp: safe,
-  ack: fc.constantFrom('leader', 'quorum', 'all'),
+  ack: fc.constantFrom('leader' as const, 'quorum' as const, 'all' as const),
   requestId: fc.option(
     fc.record({
       client: fc.uint8Array({ minLength: 16, maxLength: 16 }).map((id) => Buffer.from(id).toString('latin1')),
@@ -76,4 +76,10 @@ export const entries: fc.Arbitrary<Entry> = fc.record({
     }),
   ),
   command,
+  checksExpiry: fc.boolean(),
 });
+/** Only a client's write checks expiry. */
+export const entries: fc.Arbitrary<Entry> = fields.map((entry) => ({
+  ...entry,
+  checksExpiry: entry.checksExpiry && entry.requestId !== null,
+}));

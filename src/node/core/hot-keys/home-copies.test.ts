@@ -31,10 +31,18 @@ class Bench extends CoreBench {
     return this.put(node, { sequence: 1, key: Buffer.from(key), put: null, ...fields });
   }
 
-  write(node: string, key: string, value: string, timeLeftMs = 60_000): number {
+  write(node: string, key: string, value: string, timeLeftMs = 60_000, ttlMs = 0): number {
     this.sequence += 1;
-    const put = { value: Buffer.from(value), codec: 1, ttlMs: 0 };
+    const put = { value: Buffer.from(value), codec: 1, ttlMs };
     return this.put(node, { sequence: this.sequence, key: Buffer.from(key), put, timeLeftMs });
+  }
+
+  /** Sends a batch to the home that only checks that the key exists. */
+  check(key: string): number {
+    this.sequence += 1;
+    const condition = { kind: 'CONDITION_EXISTS', version: 0 } as const;
+    const items = [{ key: Buffer.from(key), condition, operation: 'check' as const, check: {} }];
+    return this.ask('a', key, { sequence: this.sequence, operation: 'batch', batch: { items } });
   }
 
   reply(node: string, id: number): Reply | undefined {
@@ -522,5 +530,29 @@ describe('a key', () => {
   it('is salted by who leads it only', () => {
     const bench = new Bench();
     expect(bench.salt(1, 'c')).toBe('NOT_LEADER');
+  });
+});
+
+describe('a check of a key with copies', () => {
+  it('waits for the copies only once their value has expired', () => {
+    const bench = new Bench();
+    bench.write('a', HOT, 'one', 60_000, 1_000);
+    bench.salt(1);
+    bench.advance(300);
+    expect(bench.read('b', 2)).toBe('one');
+    bench.cutLinks.add('a b');
+    bench.relays = false;
+    const early = bench.check(HOT);
+    bench.pump();
+    expect(bench.reply('a', early)?.receipt?.conditionFailed).toBe(false);
+
+    bench.leap(500);
+    const late = bench.check(HOT);
+    bench.pump();
+    expect(bench.told('a', late)).toBe('none');
+    bench.cutLinks.clear();
+    bench.advance(1_000);
+    expect(bench.reply('a', late)?.receipt?.conditionFailed).toBe(true);
+    expect(bench.read('b', 2)).not.toBe('one');
   });
 });

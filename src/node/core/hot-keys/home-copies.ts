@@ -3,6 +3,7 @@
  * drop these before it appends a write of the key. So while a copy can answer, the log has no newer write of its key than the copy's, and
  * whoever reads, at whatever level, sees nothing that the copy does not (docs/internals/hot-keys.md).
  * INVARIANT: a write of a salted key is appended only while none of its copies can answer (copy-orders.ts). Asserted in `appended`.
+ * INVARIANT: a check removes a key that has expired, so it counts as a write once the copies' value may have. No expired value is installed.
  * INVARIANT: a key's copies include those of every set in the log that is not decided here yet: an earlier leader may have decided it.
  * INVARIANT: an install carries what is decided, no entry of the log behind that touches the key, and a quorum has confirmed this leader
  * after the token of the install was made. A leader that was deposed meanwhile has no use for the tokens that it has.
@@ -17,7 +18,9 @@ import type { Leader, Proposal, ReadIndex, Replica } from '../replication/index.
 import {
   answerOf,
   type Command,
+  checkedKeys,
   type Entry,
+  isExpired,
   type Machine,
   type SaltSet,
   touchedKeys,
@@ -156,10 +159,22 @@ export class HomeCopies {
 
   // ---------------------------------------------------------------- writes
 
+  /** The salted keys that a command may change if it is appended now. */
+  #changedBy(command: Command): SaltedKey[] {
+    const written = touchedKeys(command).flatMap((key) => this.#find(key) ?? []);
+    if (!this.#leader.checksExpiry) return written;
+    const { clock } = this.#leader;
+    const checked = checkedKeys(command).flatMap((key) => this.#find(key) ?? []);
+    // If no copy can answer, the next install finds out by itself whether the value has expired.
+    const mayExpire = (salted: SaltedKey): boolean =>
+      !isOpen(salted) && (salted.expiresAt === null || isExpired(salted.expiresAt, clock));
+    return [...written, ...checked.filter(mayExpire)];
+  }
+
   /** Takes a write that has to wait until copies of its keys are dropped; false: it has not. */
   holds(proposal: Proposal): boolean {
     if (this.#keys.size === 0) return false;
-    const keys = touchedKeys(proposal.command).flatMap((key) => this.#find(key) ?? []);
+    const keys = this.#changedBy(proposal.command);
     if (keys.every(isOpen)) return false;
     if (proposal.handle.calls > 1) {
       // A copy that does not answer would hold up all its other keys. Its client sends them one by one.
@@ -185,9 +200,7 @@ export class HomeCopies {
   /** An entry that this leader has appended. */
   appended(command: Command, index: number): void {
     if (this.#keys.size === 0) return;
-    for (const key of touchedKeys(command)) {
-      const salted = this.#find(key);
-      if (salted === undefined) continue;
+    for (const salted of this.#changedBy(command)) {
       assert(isOpen(salted), 'a salted key is written only while no copy of it can answer');
       salted.touchedAt = index;
       salted.quietUntil = Math.max(salted.quietUntil, this.#host.now + QUIET_MS);
@@ -264,6 +277,8 @@ export class HomeCopies {
       salted.busyUntil = 0;
       const isEnded = !this.#leader.isCurrent || this.#find(salted.key) !== salted;
       if (error !== null || isEnded || seenIndex < salted.touchedAt || !this.#mayInstall(salted)) return;
+      salted.expiresAt = stored?.expiresAt ?? 0;
+      if (isExpired(salted.expiresAt, this.#leader.clock)) return;
       const value = answerOf(stored, this.#replica.partition, seenIndex);
       for (const [copy, token] of tokens) {
         const isOfSet = salted.copies.includes(copy);

@@ -45,6 +45,8 @@ export interface SaltedKey {
   automatic: boolean;
   /** The newest entry that may touch the key. */
   touchedAt: number;
+  /** When the value that its copies hold expires, in log time; 0: never; null: unknown, since this leader has installed none. */
+  expiresAt: number | null;
   /** The newest entry of an earlier leader that changes its set; 0: none. */
   inheritedAt: number;
   /** No copy is installed before this time. */
@@ -74,6 +76,7 @@ export interface SaltReport {
 /** A key that has no copies yet; no entry from `touchedAt` on is known to touch it. */
 export function saltedKey(key: Uint8Array, touchedAt: number): SaltedKey {
   const rest = {
+    expiresAt: null,
     inheritedAt: 0,
     waitingWrites: 0,
     quietUntil: 0,

@@ -8,8 +8,8 @@ const key = (name: string): Buffer => Buffer.from(name);
 function makeLog() {
   const start = { baseIndex: 0, baseEpoch: 0, lastIndex: 0, commitIndex: 0, logTime: 0 };
   const log = new ReplicaLog(1, () => 1, start, []);
-  const append = (epoch: number, command: Command): void => {
-    const rest = { timestamp: 1_000, ack: 'quorum' as const, requestId: null };
+  const append = (epoch: number, command: Command, checksExpiry = false): void => {
+    const rest = { timestamp: 1_000, ack: 'quorum' as const, requestId: null, checksExpiry };
     const entry = { epoch, index: log.lastIndex + 1, ...rest, command };
     log.append(epoch, encodeEntry(entry), entry);
   };
@@ -30,6 +30,18 @@ describe('the keys of undecided entries', () => {
     append(1, { kind: 'tick' });
     expect([pending.newestOf(key('a'), 3), pending.newestOf(key('b'), 3)]).toEqual([0, 4]);
     expect(pending.newestOf(key('c'), 3)).toBe(0);
+  });
+
+  it('include those that a write only checks, if it checks expiry', () => {
+    const { append, pending } = makeLog();
+    const check: Command = {
+      kind: 'batch',
+      items: [{ kind: 'check', key: key('a'), condition: { kind: 'exists' } }],
+    };
+    append(1, check);
+    expect(pending.newestOf(key('a'), 0)).toBe(0);
+    append(1, check, true);
+    expect(pending.newestOf(key('a'), 0)).toBe(2);
   });
 
   it('are forgotten with what is truncated, also when as many other entries have come since', () => {

@@ -5,7 +5,7 @@
  */
 
 import { toLatin1 } from '../../../common/bytes.ts';
-import { type ReplicaLog, touchedKeys } from '../state/index.ts';
+import { changeableKeys, type ReplicaLog } from '../state/index.ts';
 
 /** So many keys may be remembered before those that are decided are looked for and forgotten. */
 const REMEMBERED_MIN = 4_096;
@@ -39,8 +39,8 @@ export class PendingKeys {
       this.#upTo = decidedIndex;
       this.#truncations = log.truncations;
     }
-    for (const { command, index } of log.entriesAbove(this.#upTo))
-      for (const key of touchedKeys(command)) this.#newest.set(toLatin1(key), index);
+    for (const entry of log.entriesAbove(this.#upTo))
+      for (const key of changeableKeys(entry)) this.#newest.set(toLatin1(key), entry.index);
     this.#upTo = Math.max(this.#upTo, log.lastIndex);
     // Twice as many before the next time: then that is as much work as noting them was.
     if (isFull || isPast) this.#rememberedMax = Math.max(REMEMBERED_MIN, 2 * this.#newest.size);

@@ -1,16 +1,31 @@
 /**
- * The leader's search for values whose time has come: it reads the table of expiries in their order and proposes a log entry
- * that names what is due. Only that entry, once decided, hides a value, on every replica alike: no read looks at a clock.
- * Many values that expire at once are spread over entries and ticks, so that no partition stalls for them.
- * INVARIANT: at most one such entry of a leadership is undecided; what it names is due at its timestamp.
+ * The leader's search for expired values. In each round it reads the due rows of the table of expiry times, and appends entries that
+ * name them. Those entries remove the values on every replica alike, so no read looks at a clock.
+ *
+ * A round is small, so that many values that expire at once do not stall the partition. While a backlog remains:
+ *   - the next round starts as soon as the last one is decided;
+ *   - it grows by twice the rows that writes have added meanwhile. Later writes wait behind it in the log, so they cannot outrun expiry;
+ *   - it also takes the rows that became due last, so that a backlog of older rows, which may be superseded, does not delay them.
+ * INVARIANT: at most one round of a leadership is undecided; what an entry names is due at its timestamp.
+ * INVARIANT: every row before `#next` is named by an entry of this leader, or is counted in the machine's `newExpiries`.
  */
 
-import { BEAT_MS, EXPIRY_BYTES_MAX, EXPIRY_INTERVAL_MS, EXPIRY_KEYS_MAX } from '../../../common/limits.ts';
-import type { Page } from '../../store/index.ts';
+import { keyAfter, NO_BYTES } from '../../../common/bytes.ts';
+import {
+  BEAT_MS,
+  EXPIRY_BYTES_MAX,
+  EXPIRY_INTERVAL_MS,
+  EXPIRY_KEYS_MAX,
+  EXPIRY_ROUND_BYTES_MAX,
+} from '../../../common/limits.ts';
+import type { PageRange } from '../../store/index.ts';
 import type { Host } from '../host/index.ts';
 import {
   DamagedRowError,
   type DueKey,
+  EXPIRY_ROW_BYTES,
+  type ExpirySummary,
+  expiryRow,
   type Machine,
   openRow,
   rowKey,
@@ -21,24 +36,49 @@ import {
 import type { Leader } from './leader.ts';
 import type { Replica } from './replica.ts';
 
-/** A row of the table weighs that much more than its key, about. */
-const ROW_BYTES = 32;
+/** How many of the rows that became due last a round takes ahead of a backlog. */
+const NEWEST = { rowsMax: EXPIRY_KEYS_MAX / 4, bytesMax: EXPIRY_BYTES_MAX / 4, reverse: true };
 
-/** Finds what is due in one partition, and proposes its end. */
+/** Returns the position before all rows of a time. */
+function startOf(expiresAt: number): DueKey {
+  return { expiresAt, key: NO_BYTES };
+}
+
+/** Splits due rows into those of single entries. */
+function entriesOf(due: readonly DueKey[]): DueKey[][] {
+  const entries: DueKey[][] = [];
+  let bytes = 0;
+  for (const row of due) {
+    const last = entries.at(-1);
+    if (last !== undefined && last.length < EXPIRY_KEYS_MAX && bytes < EXPIRY_BYTES_MAX) last.push(row);
+    else {
+      entries.push([row]);
+      bytes = 0;
+    }
+    bytes += row.key.length + EXPIRY_ROW_BYTES;
+  }
+  return entries;
+}
+
+/** Finds the expired values of one partition, and proposes their removal. */
 export class Expiry {
   readonly #host: Host;
   readonly #machine: Machine;
   readonly #replica: Replica;
   readonly #leader: Leader;
-  /** Nothing is due before this log time, as far as the table was read and the machine has told. A new leader reads it. */
-  #dueAt = 0;
-  /** Entry that is not decided yet; 0: none. */
+  /** Where the next round starts reading. Starting at the table's beginning would walk over the tombstones of all removed rows. */
+  #next = startOf(0);
+  /** The last round has left due rows behind. */
+  #hasBacklog = false;
+  /** Rows that were due before this log time have had their chance to go ahead of the backlog. */
+  #newestFrom = 0;
+  /** The last entry of the last round; 0: none. */
   #proposed = 0;
-  /** The earliest time that it names. */
+  /** The earliest time that this round names. */
   #proposedDueAt = 0;
   #sessionsAt = 0;
   #reading = false;
-  /** Not before this time, ms: a few values that are due soon after each other share an entry. */
+  /** No round starts before this time, ms, so that values that are due soon after each other share an entry. */
   #readAt = 0;
 
   constructor(replica: Replica, leader: Leader) {
@@ -46,6 +86,11 @@ export class Expiry {
     this.#machine = replica.machine;
     this.#replica = replica;
     this.#leader = leader;
+  }
+
+  /** Nothing is due before this log time. It is 0 until a new leader has read the table. */
+  get #dueAt(): number {
+    return Math.min(this.#next.expiresAt, this.#machine.newExpiries.earliest);
   }
 
   /** How far the oldest value that is due is behind its time, ms; 0: none is due, or it is not known yet. */
@@ -56,17 +101,19 @@ export class Expiry {
 
   /** Nothing is due until well after the next beat. */
   get isIdle(): boolean {
-    const dueAt = Math.min(this.#dueAt, this.#machine.earliestExpiry);
-    return !this.#reading && dueAt > this.#leader.clock + 2 * BEAT_MS;
+    return !this.#reading && this.#dueAt > this.#leader.clock + 2 * BEAT_MS;
   }
 
+  /** Starts a round if one is due. */
   tick(): void {
     if (!this.#leader.serving || !this.#leader.mayAppend || this.#host.overloaded || this.#reading) return;
-    // What is told while the table is read is not in the view that is read: it is taken when that has ended.
-    this.#dueAt = Math.min(this.#dueAt, this.#machine.takeEarliestExpiry());
-    if (this.#host.now < this.#readAt) return;
-    if (this.#dueAt > this.#leader.clock || this.#machine.decidedIndex < this.#proposed) return;
-    this.#read();
+    if (this.#host.now < this.#readAt || this.#machine.decidedIndex < this.#proposed) return;
+    if (this.#dueAt <= this.#leader.clock) this.#startRound(this.#machine.newExpiries.take());
+  }
+
+  /** Takes note that the `expireKeys` entry at `index` was decided. */
+  decided(index: number): void {
+    if (this.#hasBacklog && index === this.#proposed) this.tick();
   }
 
   /** Proposes to drop idle sessions from the deduplication table, now and then. */
@@ -79,54 +126,85 @@ export class Expiry {
       this.#leader.append({ kind: 'expireSessions', before });
   }
 
-  #read(): void {
-    const range = storeRange(this.#machine.partition, this.#machine.generation, TABLE_EXPIRIES);
-    this.#reading = true;
-    this.#replica.readPage({ ...range, bytesMax: EXPIRY_BYTES_MAX }, (error, page) => {
-      this.#reading = false;
-      if (!this.#leader.isCurrent) return;
-      if (error !== null) return this.#replica.readFailed('the expiries', error);
-      if (page !== undefined) this.#take(page);
+  /** `added`: the rows that were written since the last round started. */
+  #startRound(added: ExpirySummary): void {
+    if (added.earliest <= this.#next.expiresAt) this.#next = startOf(added.earliest);
+    const growth = this.#hasBacklog ? 2 : 0;
+    const rowsMax = EXPIRY_KEYS_MAX + growth * added.rows;
+    const bytesMax = Math.min(EXPIRY_BYTES_MAX + growth * added.bytes, EXPIRY_ROUND_BYTES_MAX);
+    const notDue = startOf(this.#leader.clock + 1);
+    this.#read({ from: this.#keyOf(this.#next), to: this.#keyOf(notDue), rowsMax, bytesMax }, (due, more) => {
+      if (more) this.#addNewest(due, notDue);
+      else this.#findNext(due, notDue);
     });
   }
 
-  #take({ rows, more }: Page): void {
-    const due: DueKey[] = [];
-    const { clock } = this.#leader;
-    let bytes = 0;
-    let blockedAt = Number.POSITIVE_INFINITY;
-    this.#dueAt = more ? clock : Number.POSITIVE_INFINITY;
-    this.#readAt = this.#host.now + EXPIRY_INTERVAL_MS;
-    try {
-      for (const { key, value } of rows) {
-        const row = rowKey(key);
-        openRow(row, value);
-        const item = splitExpiryRow(row);
-        if (item.expiresAt <= clock && this.#leader.gate?.mayExpire(item.key) === false) {
-          // Its copies are being dropped for that: it is looked for again.
-          blockedAt = Math.min(blockedAt, item.expiresAt);
-          continue;
-        }
-        const full =
-          due.length === EXPIRY_KEYS_MAX || (due.length > 0 && bytes + row.byteLength > EXPIRY_BYTES_MAX);
-        if (item.expiresAt > clock || full) {
-          this.#dueAt = item.expiresAt;
-          break;
-        }
-        bytes += row.byteLength + ROW_BYTES;
-        due.push(item);
-      }
-    } catch (error) {
-      if (!(error instanceof DamagedRowError)) throw error;
-      return this.#replica.markDamaged(`an expiry: ${error.message}`);
-    }
-    // Behind a full page there is more: no pause.
-    if (this.#dueAt <= clock) this.#readAt = this.#host.now;
-    this.#dueAt = Math.min(this.#dueAt, blockedAt);
+  /** The round has read all due rows: looks up when the next one is due. */
+  #findNext(due: readonly DueKey[], notDue: DueKey): void {
+    const { to } = storeRange(this.#machine.partition, this.#machine.generation, TABLE_EXPIRIES);
+    this.#read({ from: this.#keyOf(notDue), to, rowsMax: 1, bytesMax: 1 }, ([first]) => {
+      this.#next = startOf(first?.expiresAt ?? Number.POSITIVE_INFINITY);
+      this.#hasBacklog = false;
+      this.#readAt = this.#host.now + EXPIRY_INTERVAL_MS;
+      this.#propose(due, []);
+    });
+  }
+
+  /** The round has read only the `oldest` due rows: adds those that became due last. */
+  #addNewest(oldest: readonly DueKey[], notDue: DueKey): void {
+    const last = oldest.at(-1)!;
+    const rest = { expiresAt: last.expiresAt, key: keyAfter(last.key) };
+    const from = this.#newestFrom > last.expiresAt ? startOf(this.#newestFrom) : rest;
+    const finish = (newest: readonly DueKey[]): void => {
+      this.#next = rest;
+      this.#hasBacklog = true;
+      this.#newestFrom = notDue.expiresAt;
+      this.#propose(oldest, newest);
+    };
+    if (from.expiresAt >= notDue.expiresAt) finish([]);
+    else this.#read({ from: this.#keyOf(from), to: this.#keyOf(notDue), ...NEWEST }, finish);
+  }
+
+  #propose(oldest: readonly DueKey[], newest: readonly DueKey[]): void {
     // A planned change has begun meanwhile: the next leader will find them.
-    const [first] = due;
-    if (first === undefined || this.#leader.isPaused) return;
-    this.#proposedDueAt = first.expiresAt;
-    this.#proposed = this.#leader.append({ kind: 'expireKeys', due });
+    if (this.#leader.isPaused) return;
+    const { clock, gate } = this.#leader;
+    // The wall clock may have gone back, and a salted key must wait until its copies are dropped.
+    const mayGo = ({ key, expiresAt }: DueKey): boolean =>
+      expiresAt <= clock && (gate?.mayExpire(key) ?? true);
+    const due: DueKey[] = [];
+    for (const row of [...newest, ...oldest]) {
+      if (mayGo(row)) due.push(row);
+      else if (row.expiresAt <= this.#next.expiresAt) this.#next = startOf(row.expiresAt);
+    }
+    this.#proposedDueAt = oldest[0]?.expiresAt ?? 0;
+    for (const rows of entriesOf(due))
+      this.#proposed = this.#leader.append({ kind: 'expireKeys', due: rows });
+  }
+
+  #keyOf({ expiresAt, key }: DueKey): Buffer {
+    return this.#machine.keyOf(TABLE_EXPIRIES, expiryRow(expiresAt, key));
+  }
+
+  /** Reads rows of the table. If that fails, `done` is not called and the round ends. */
+  #read(range: PageRange, done: (rows: DueKey[], more: boolean) => void): void {
+    this.#reading = true;
+    this.#replica.readPage(range, (error, page) => {
+      this.#reading = false;
+      if (!this.#leader.isCurrent) return;
+      if (error !== null) return this.#replica.readFailed('the expiries', error);
+      if (page === undefined) return;
+      let rows: DueKey[];
+      try {
+        rows = page.rows.map(({ key, value }) => {
+          openRow(rowKey(key), value);
+          return splitExpiryRow(rowKey(key));
+        });
+      } catch (failure) {
+        if (!(failure instanceof DamagedRowError)) throw failure;
+        return this.#replica.markDamaged(`an expiry: ${failure.message}`);
+      }
+      done(rows, page.more);
+    });
   }
 }

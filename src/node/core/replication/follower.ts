@@ -202,7 +202,7 @@ export class Follower {
       // Decoded before it is in the log: what is not understood must not get there.
       const entry = decodeEntry(bytes);
       log.append(head.epoch, bytes, entry);
-      machine.prefetch(entry.command);
+      machine.prefetch(entry);
       taken += bytes.length;
     }
     this.#replica.took(taken);

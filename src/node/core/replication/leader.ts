@@ -13,6 +13,7 @@ import {
   APPEND_IDLE_MS,
   APPEND_IN_FLIGHT_BYTES_MAX,
   BEAT_MS,
+  EXPIRY_PROTOCOL,
   LOG_COPY_BYTES_MIN,
   QUORUM_LOST_MS,
   REST_PROTOCOL,
@@ -21,7 +22,14 @@ import { type PartitionRecord, quorumSize, type Replica as ReplicaName } from '.
 import type { AppendReply, Prepare, SnapshotPull } from '../../../wire/protocol/index.ts';
 import type { WalEntry } from '../../wal/index.ts';
 import type { Host, PeerBody } from '../host/index.ts';
-import { type Ack, type Command, type Entry, encodeEntry, type RequestId } from '../state/index.ts';
+import {
+  type Ack,
+  type Command,
+  type Entry,
+  encodeEntry,
+  involvesExpiry,
+  type RequestId,
+} from '../state/index.ts';
 import { isMove } from '../transfers/index.ts';
 import type { Replica } from './replica.ts';
 import { emptyChunk, SnapshotSender } from './snapshot-sender.ts';
@@ -110,15 +118,21 @@ export class Leader {
     return Math.max(this.#host.wall, this.replica.log.lastTimestamp);
   }
 
+  /** Whether writes that are appended now treat expired keys as absent: every node must understand such entries. */
+  get checksExpiry(): boolean {
+    return this.#host.protocolGate >= EXPIRY_PROTOCOL;
+  }
+
   /** Appends an entry and returns its index. At most one (replica id, boot id) does in an epoch. */
   append(command: Command, requestId: RequestId | null = null, ack: Ack = 'quorum'): number {
     const { epoch, replica } = this;
     assert(epoch === replica.meta.promiseEpoch, 'a leader appends in the epoch it has promised');
     const index = replica.log.lastIndex + 1;
-    const entry: Entry = { epoch, index, timestamp: this.clock, ack, requestId, command };
+    const checksExpiry = this.checksExpiry && involvesExpiry(command);
+    const entry: Entry = { epoch, index, timestamp: this.clock, ack, requestId, command, checksExpiry };
     replica.log.append(epoch, encodeEntry(entry), entry);
     this.gate?.appended(command, index);
-    replica.machine.prefetch(command);
+    replica.machine.prefetch(entry);
     replica.touch();
     return index;
   }

@@ -8,7 +8,8 @@
  *   1       1      command: 1 establish, 2 tick, 3 put, 4 delete, 5 increment, 6 expire sessions, 7 scrub, 8 expire keys,
  *                  9 touch, 10 batch, 11 once, since protocol 3: 13 salt, 14 sub, 15 fold; 12 check, in a batch only
  *   2       1      acknowledgement level: 0 leader, 1 quorum, 2 all
- *   3       1      flags: bit 0 a request id follows, bits 1-2 condition (0 none, 1 absent, 2 exists, 3 version)
+ *   3       1      flags: bit 0 a request id follows, bits 1-2 condition (0 none, 1 absent, 2 exists, 3 version),
+ *                  since protocol 6: bit 3, the write checks expiry (apply-expiry.ts)
  *   4       8      epoch
  *   12      8      index
  *   20      8      leader timestamp, ms; never decreases within a log
@@ -39,6 +40,7 @@ const FORMAT = 1;
 const HEADER_BYTES = 28;
 const REQUEST_ID_BYTES = 40;
 const NESTED_HEADER_BYTES = 14;
+const CHECKS_EXPIRY = 8;
 /** Bytes of a request's fingerprint. */
 export const FINGERPRINT_BYTES = 8;
 const COMMANDS = [
@@ -168,6 +170,11 @@ export interface Entry {
   readonly ack: Ack;
   readonly requestId: RequestId | null;
   readonly command: Command;
+  /**
+   * The write treats a key that has expired by `timestamp` as absent (apply-expiry.ts). Only an entry with a request id can have it.
+   * Builds before protocol 6 refuse such an entry.
+   */
+  readonly checksExpiry?: boolean;
 }
 
 /** What is appended about salted keys, and about sub-counters. */
@@ -239,7 +246,8 @@ export function encodeEntry(entry: Entry): Buffer {
   buffer[0] = FORMAT;
   buffer[1] = COMMANDS.indexOf(command.kind);
   buffer[2] = ACKS.indexOf(entry.ack);
-  buffer[3] = (requestId === null ? 0 : 1) | (CONDITIONS.indexOf(condition.kind) << 1);
+  const flags = (requestId === null ? 0 : 1) | (entry.checksExpiry === true ? CHECKS_EXPIRY : 0);
+  buffer[3] = flags | (CONDITIONS.indexOf(condition.kind) << 1);
   writeU64(buffer, 4, entry.epoch);
   writeU64(buffer, 12, entry.index);
   writeU64(buffer, 20, entry.timestamp);
@@ -450,7 +458,8 @@ export function decodeEntry(bytes: Uint8Array): Entry {
   const ack = ACKS[buffer[2] ?? 3];
   const flags = buffer[3] ?? 0;
   const isKnown = kind !== undefined && kind !== '' && kind !== 'check';
-  if (!isKnown || ack === undefined || flags > 7) {
+  const checksExpiry = (flags & CHECKS_EXPIRY) !== 0;
+  if (!isKnown || ack === undefined || flags > 15 || (checksExpiry && (flags & 1) === 0)) {
     throw new UnknownEntryError(`entry with command ${buffer[1]}, level ${buffer[2]}, flags ${flags}`);
   }
   try {
@@ -465,10 +474,10 @@ export function decodeEntry(bytes: Uint8Array): Entry {
       };
       offset += REQUEST_ID_BYTES;
     }
-    const condition = readCondition(buffer, offset, CONDITIONS[flags >> 1]!);
+    const condition = readCondition(buffer, offset, CONDITIONS[(flags >> 1) & 3]!);
     if (condition.kind === 'version') offset += 8;
     const command = decodeBody(buffer, offset, kind, condition);
-    return { epoch, index, timestamp: readU64(buffer, 20), ack, requestId, command };
+    return { epoch, index, timestamp: readU64(buffer, 20), ack, requestId, command, checksExpiry };
   } catch (error) {
     if (error instanceof RangeError) throw new UnknownEntryError(`entry ${index} is cut short`);
     throw error;

@@ -1,6 +1,7 @@
 /** The replicated state of a partition: log entries, the state machine that applies them, and how its rows lie in the store. */
 export { answerOf, damagedRead, failedRead, shown } from './answers.ts';
 export { counterOf, countOf, isBlind, needsOf, touchedKeys } from './apply.ts';
+export { changeableKeys, checkedKeys, involvesExpiry, isExpired } from './apply-expiry.ts';
 export { canBeSalted } from './apply-salts.ts';
 export { type DedupLimits, DedupTable, dedupLimits } from './dedup-table.ts';
 export {
@@ -65,6 +66,7 @@ export {
   unlessLost,
 } from './lost-keys.ts';
 export { Machine, type MachineHooks, type MachineState, Outcomes } from './machine.ts';
+export { EXPIRY_ROW_BYTES, type ExpirySummary } from './new-expiries.ts';
 export { effectsOf, type KeyEffect, outcomeRow } from './outcomes.ts';
 export { blankState, readState, replayDedup, restoreProblem, storedCheckpoint } from './recovery.ts';
 export type { ItemResult, WriteResult } from './result.ts';

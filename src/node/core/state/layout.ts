@@ -9,7 +9,7 @@
  *           3 meta      row key empty: applied index, its epoch, log time; where keys are salted, these (salt-sets.ts)
  *           4 dedup     row key empty: the deduplication table as of an index
  *           5 expiries  row key = u64 BE expires at, user key; no bytes. One for every value that expires, and for some that
- *                       were overwritten since: they go when their time has come
+ *                       were overwritten by a write that did not read them (apply-expiry.ts): these go when their time has come
  *           6 epochs    row key empty: where each of the last epochs begins (epoch-starts.ts)
  *           7 outcomes  row key = u64 BE index: what an entry has done, where it does not say so by itself (outcomes.ts). Behind all that
  *                       snapshots carry

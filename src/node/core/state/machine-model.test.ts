@@ -1,6 +1,6 @@
 /**
  * The state machine against a model that fits on a page: puts, deletes, increments, conditions, batches, idempotency keys, times to live and their ends,
- * in any order, while the store answers and finishes batches whenever it likes.
+ * in any order, while the store answers and finishes batches whenever it likes, and the protocol gate rises and falls.
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -10,6 +10,7 @@ import { hashBytes } from '../../../common/native-hash.ts';
 import { type Command, type Condition, type KeyCommand, keyCommands } from './entry.ts';
 import { recordKey } from './idempotency.ts';
 import { decodeValue, expiryRow, RECORD_MARK, storeKey, TABLE_EXPIRIES, TABLE_VALUES } from './layout.ts';
+import { entryOf } from './log.ts';
 import type { WriteResult } from './result.ts';
 
 interface Held {
@@ -54,6 +55,7 @@ const step = fc.oneof(
   }),
   fc.record({ kind: fc.constant('end due' as const) }),
   fc.record({ kind: fc.constant('wait' as const), ms: fc.integer({ min: 1, max: 6 }) }),
+  fc.record({ kind: fc.constant('gate' as const), isRaised: fc.boolean() }),
   fc.record({ kind: fc.constant('store' as const) }),
   fc.record({ kind: fc.constant('flush' as const) }),
 );
@@ -162,6 +164,37 @@ class Model {
     return result;
   }
 
+  /** Applies a write as one that checks expiry does at `clock`. `apply` does what the write would do without that. */
+  checkingExpiry(command: Command, clock: number, apply: () => WriteResult): WriteResult {
+    const commands = keyCommands(command);
+    const isBlind =
+      command.kind !== 'once' &&
+      commands.every((one) => (one.kind === 'put' || one.kind === 'delete') && one.condition.kind === 'none');
+    const read = commands.filter((one) => !isBlind || (one.kind === 'put' && one.expiresAt > 0));
+    const names = KEYS.filter((name) => read.some((one) => Buffer.from(one.key).equals(key(name))));
+    const before = names.map((name) => this.held.get(name)?.expiresAt ?? 0);
+    for (const [at, name] of names.entries())
+      if (before[at]! > 0 && before[at]! <= clock) this.held.delete(name);
+    if (command.kind === 'once') {
+      const { keptUntil = Number.POSITIVE_INFINITY } = this.records.get(toLatin1(command.record)) ?? {};
+      if (keptUntil <= clock) {
+        this.records.delete(toLatin1(command.record));
+        this.forgetTime(command.record, keptUntil);
+      }
+    }
+    const result = apply();
+    for (const [at, name] of names.entries())
+      if (this.held.get(name)?.expiresAt !== before[at]) this.forgetTime(key(name), before[at]!);
+    return result;
+  }
+
+  forgetTime(row: Uint8Array, expiresAt: number): void {
+    const rest = this.times.filter(
+      (time) => time.expiresAt !== expiresAt || !Buffer.from(time.row).equals(row),
+    );
+    this.times.splice(0, this.times.length, ...rest);
+  }
+
   /** The times that are over, and the end of what still has one of them. */
   end(clock: number): { key: Uint8Array; expiresAt: number }[] {
     const due = this.times.filter(({ expiresAt }) => expiresAt <= clock);
@@ -200,6 +233,19 @@ function commandOf(
 
 const KEPT_MS = 8;
 
+/** Applies a write to both; `apply` is the model's part. Returns what the model expects. */
+function runWrite(
+  command: Command,
+  bench: MachineBench,
+  model: Model,
+  apply: () => WriteResult,
+): WriteResult {
+  const entry = entryOf(bench.log.at(bench.append(command))!);
+  bench.machine.prefetch(entry);
+  bench.advance();
+  return bench.checksExpiry ? model.checkingExpiry(command, entry.timestamp, apply) : apply();
+}
+
 /** Applies a batch to both, with an idempotency key if it has one. */
 function runBatch(step: Extract<Step, { kind: 'batch' }>, bench: MachineBench, model: Model): WriteResult {
   const items = step.items.map((one) => commandOf(one, bench, model));
@@ -220,24 +266,26 @@ function runBatch(step: Extract<Step, { kind: 'batch' }>, bench: MachineBench, m
     write,
   };
   const command = step.once === null ? write : once;
-  const expected =
-    step.once === null ? model.applyBatch(names, items, index) : model.applyOnce(once, names, index);
-  bench.append(command);
-  bench.machine.prefetch(command);
-  bench.advance();
-  return expected;
+  return runWrite(command, bench, model, () =>
+    step.once === null ? model.applyBatch(names, items, index) : model.applyOnce(once, names, index),
+  );
 }
 
-function run(steps: readonly Step[]): {
+function run(
+  steps: readonly Step[],
+  isRaised: boolean,
+): {
   bench: MachineBench;
   model: Model;
   expected: (WriteResult | null)[];
 } {
   const bench = new MachineBench();
+  bench.checksExpiry = isRaised;
   const model = new Model();
   const expected: (WriteResult | null)[] = [];
   for (const one of steps) {
     if (one.kind === 'wait') bench.clock = Math.max(bench.clock, bench.log.lastIndex) + one.ms;
+    else if (one.kind === 'gate') bench.checksExpiry = one.isRaised;
     else if (one.kind === 'store') bench.store();
     else if (one.kind === 'flush') bench.machine.flush();
     else if (one.kind === 'end due') {
@@ -248,10 +296,8 @@ function run(steps: readonly Step[]): {
     } else if (one.kind === 'batch') expected.push(runBatch(one, bench, model));
     else {
       const command = commandOf(one, bench, model);
-      expected.push(model.apply(one.key, command, bench.log.lastIndex + 1));
-      bench.append(command);
-      bench.machine.prefetch(command);
-      bench.advance();
+      const index = bench.log.lastIndex + 1;
+      expected.push(runWrite(command, bench, model, () => model.apply(one.key, command, index)));
     }
   }
   bench.store();
@@ -264,8 +310,8 @@ function run(steps: readonly Step[]): {
 describe('the state machine', () => {
   it('decides and stores what a simple model says, whenever the store answers', () => {
     fc.assert(
-      fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
-        const { bench, model, expected } = run(steps);
+      fc.property(fc.array(step, { maxLength: 60, size: 'max' }), fc.boolean(), (steps, isRaised) => {
+        const { bench, model, expected } = run(steps, isRaised);
         expect(bench.results).toEqual(expected);
         for (const name of KEYS) {
           const row = bench.rows.get(storeKey(1, 1, TABLE_VALUES, key(name)).toString('latin1'));

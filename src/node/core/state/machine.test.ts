@@ -146,7 +146,7 @@ describe('the state machine', () => {
     bench.machine.flush();
     bench.store();
     // The next increment fetches; before the answer, a blind put is decided and applied.
-    bench.machine.prefetch(increment('n', 1n));
+    bench.machine.prefetch({ command: increment('n', 1n) });
     bench.append(put('n', 'text'));
     bench.advance();
     bench.machine.flush();
@@ -158,7 +158,7 @@ describe('the state machine', () => {
 
   it('keeps a value known while undecided entries need it, as the store has it by then', () => {
     const appendIncrement = (): void => {
-      bench.machine.prefetch(increment('n', 1n));
+      bench.machine.prefetch({ command: increment('n', 1n) });
       bench.append(increment('n', 1n));
     };
     for (let at = 0; at < 3; at++) appendIncrement();
@@ -197,7 +197,7 @@ describe('the state machine', () => {
     const touch = { kind: 'touch', key: key('a'), expiresAt: 0, condition: NO_CONDITION } as const;
     bench.append(put('a', 'one'));
     bench.advance();
-    bench.machine.prefetch(touch);
+    bench.machine.prefetch({ command: touch });
     bench.append(touch);
     bench.machine.flush();
     bench.store();

@@ -13,15 +13,15 @@ import { DiskError } from '../../../common/disk/disk.ts';
 import { assert } from '../../../common/errors.ts';
 import { CLIENT_ID_BYTES } from '../../../common/limits.ts';
 import type { StoreView, StoreWrite } from '../../store/index.ts';
-import { applyRequest, isBlind, isEvident, type Need, needsOf, type Values } from './apply.ts';
+import { applyRequest, isBlind, isEvident, type Need } from './apply.ts';
+import { applyCheckingExpiry, applyExpireKeys, type ExpiringValues, needsOfEntry } from './apply-expiry.ts';
 import { applySalt } from './apply-salts.ts';
 import type { DedupTable } from './dedup-table.ts';
-import { type Command, type Entry, isSaltCommand, type RequestId } from './entry.ts';
+import { type Entry, isSaltCommand, type RequestId } from './entry.ts';
 import type { EpochStarts } from './epoch-starts.ts';
 import {
   type AppliedMark,
   DamagedRowError,
-  type DueKey,
   decodeValue,
   encodeApplied,
   encodeValue,
@@ -39,6 +39,7 @@ import {
   TABLE_VALUES,
 } from './layout.ts';
 import { entryOf, type ReplicaLog } from './log.ts';
+import { NewExpiries } from './new-expiries.ts';
 import { type KeyEffect, outcomeOf, outcomeRow } from './outcomes.ts';
 import { Overlay } from './overlay.ts';
 import { encodeResult, openResult, type WriteResult } from './result.ts';
@@ -134,9 +135,11 @@ export class Machine {
   /** Undecided entries that need a value, by its key. A hint: a wrong count costs a fetch, never a wrong value. */
   readonly #needed = new Map<string, number>();
   readonly #fetching = new Map<string, Fetch>();
-  readonly #values: Values = {
+  readonly #values: ExpiringValues = {
     current: (key) => this.#current(key),
     write: (key, stored) => this.#writeValue(key, stored),
+    removeExpiry: ({ key, expiresAt }) =>
+      this.#dirtyRows.push({ key: this.keyOf(TABLE_EXPIRIES, expiryRow(expiresAt, key)), value: null }),
   };
   /** By client and sequence. */
   readonly #results = new Overlay<ResultRow>();
@@ -146,7 +149,8 @@ export class Machine {
   #dirtyBytes = 0;
   /** The same since the deduplication table was handed to it. */
   #bytesSinceDedup = 0;
-  #earliestExpiry = Number.POSITIVE_INFINITY;
+  /** The expiry rows that were written since the leader last took note of them. */
+  readonly newExpiries = new NewExpiries();
   #handedIndex: number;
   #waiting = false;
   #closed = false;
@@ -185,8 +189,8 @@ export class Machine {
   }
 
   /** Starts fetching what a freshly appended entry will need, so that its decision need not wait. */
-  prefetch(command: Command): void {
-    for (const { key, whole } of needsOf(command)) {
+  prefetch(entry: Pick<Entry, 'command' | 'checksExpiry'>): void {
+    for (const { key, whole } of needsOfEntry(entry)) {
       const name = toLatin1(key);
       this.#needed.set(name, (this.#needed.get(name) ?? 0) + 1);
       this.#isKnown(name, key, whole);
@@ -206,7 +210,7 @@ export class Machine {
       const item = log.at(this.mark.index + 1);
       assert(item !== undefined, 'an undecided entry is in memory');
       const entry = entryOf(item);
-      const needs = needsOf(entry.command);
+      const needs = needsOfEntry(entry);
       if (needs.length > 0 && !this.#areKnown(needs)) {
         this.#waiting = true;
         return this.#fetchAhead(log, Math.min(limit, entry.index + FETCH_AHEAD_ENTRIES));
@@ -226,7 +230,7 @@ export class Machine {
   /** The log waits for a value anyway: asks for what the next entries lack, too. Recovered ones were never prefetched. */
   #fetchAhead(log: ReplicaLog, limit: number): void {
     for (let index = this.mark.index + 2; index <= limit; index++)
-      this.#areKnown(needsOf(entryOf(log.at(index)!).command).filter(({ whole }) => !whole));
+      this.#areKnown(needsOfEntry(entryOf(log.at(index)!)).filter(({ whole }) => !whole));
   }
 
   /** An entry that needed a value is decided. */
@@ -331,7 +335,7 @@ export class Machine {
 
   #decide(entry: Entry): WriteResult | null {
     const { command, requestId } = entry;
-    if (command.kind === 'expireKeys') this.#expireKeys(entry, command.due);
+    if (command.kind === 'expireKeys') applyExpireKeys(command.due, entry, this.#values);
     else if (command.kind === 'expireSessions') this.#expireSessions(command.before);
     else if (isSaltCommand(command)) applySalt(command, entry, this.#values, this.salts);
     else if (requestId !== null && command.kind !== 'establish' && command.kind !== 'tick')
@@ -361,32 +365,12 @@ export class Machine {
   #applyNew(entry: Entry, requestId: RequestId): WriteResult {
     const { command } = entry;
     const conditional = !isBlind(command);
-    const result = applyRequest(entry, this.#values);
+    const apply = entry.checksExpiry === true ? applyCheckingExpiry : applyRequest;
+    const result = apply(entry, this.#values);
     const released = this.dedup.record(requestId, entry.index, conditional, entry.timestamp);
     for (const sequence of released) this.#writeResult(requestId.client, sequence, null);
     if (conditional) this.#writeResult(requestId.client, requestId.sequence, result);
     return result;
-  }
-
-  /** Ends what still expires at the times that are named; a key that was written since has another one, or none. */
-  #expireKeys(entry: Entry, due: readonly DueKey[]): void {
-    for (const { key, expiresAt } of due) {
-      assert(expiresAt > 0 && expiresAt <= entry.timestamp, 'nothing expires before its time');
-      if (this.#current(key)?.expiresAt === expiresAt) this.#writeValue(key, null);
-      const row = expiryRow(expiresAt, key);
-      this.#dirtyRows.push({ key: this.keyOf(TABLE_EXPIRIES, row), value: null });
-    }
-  }
-
-  /** The earliest time at which a value expires that was written since this was last taken; Infinity: there is none. */
-  get earliestExpiry(): number {
-    return this.#earliestExpiry;
-  }
-
-  takeEarliestExpiry(): number {
-    const earliest = this.#earliestExpiry;
-    this.#earliestExpiry = Number.POSITIVE_INFINITY;
-    return earliest;
   }
 
   #writeValue(key: Uint8Array, stored: StoredValue | null): void {
@@ -400,7 +384,7 @@ export class Machine {
     this.#hooks.wrote(key.length + (stored?.value.length ?? 0));
     if (stored === null || stored.expiresAt === 0) return;
     this.#pushRow(TABLE_EXPIRIES, expiryRow(stored.expiresAt, key), NO_BYTES);
-    this.#earliestExpiry = Math.min(this.#earliestExpiry, stored.expiresAt);
+    this.newExpiries.add(key, stored.expiresAt);
   }
 
   /** Stores the result of a write that was not blind, or releases it. Most are released before their batch, and never reach the store. */

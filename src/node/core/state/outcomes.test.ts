@@ -35,6 +35,8 @@ const STEPS = fc.record({
   repeats: fc.constantFrom(0, 0, 0, 1, 2),
   /** What is due ends before it. */
   ends: fc.boolean(),
+  /** The protocol gate lets it check expiry. */
+  checksExpiry: fc.boolean(),
 });
 type Item = typeof ITEMS extends fc.Arbitrary<infer T> ? T : never;
 type Step = typeof STEPS extends fc.Arbitrary<infer T> ? T : never;
@@ -117,6 +119,7 @@ describe('outcomes', () => {
           sequence: requests.length + 1,
         };
         requests.push({ command, sequence });
+        bench.checksExpiry = step.checksExpiry;
         bench.append(command, { sequence });
         decide(bench, told);
       }

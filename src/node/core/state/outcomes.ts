@@ -48,8 +48,9 @@ export function outcomeOf(entry: Entry, effects: readonly KeyEffect[]): Buffer |
     const place = commands.findIndex((command, index) => index >= at && command.key === key);
     if (place >= 0) at = place + 1;
     const kind = commands[place]?.kind;
-    // The value that was touched is as long as it is, and the log has it already.
-    if (kind === 'put' || kind === 'delete' || kind === 'touch') parts.push(u16(place));
+    // The log has the value of a put or a touch already. If its key was removed instead, because it had expired, the row must say so.
+    const isAsSaid = stored === null ? kind === 'delete' : kind === 'put' || kind === 'touch';
+    if (isAsSaid) parts.push(u16(place));
     else parts.push(explicit(key, stored));
   }
   return parts.length === 1 ? parts[0]! : Buffer.concat(parts);

@@ -1,0 +1,264 @@
+/** Expiry in a partition of three replicas: what writes see of an expired key, and how fast the leader removes due keys. */
+import { describe, expect, it } from 'vitest';
+import { type BenchNode, CoreBench } from '../../../../test/support/fixtures/core-bench.ts';
+import { toLatin1 } from '../../../common/bytes.ts';
+import { EXPIRY_KEYS_MAX, EXPIRY_PROTOCOL, UNGATED_PROTOCOL } from '../../../common/limits.ts';
+import type { BatchItem, Condition, Reply, Request } from '../../../wire/protocol/messages.ts';
+import { decodeEntry } from '../state/entry.ts';
+import { splitUserKey, TABLE_EXPIRIES, TABLE_VALUES } from '../state/layout.ts';
+
+const TTL_MS = 300;
+const KEY = Buffer.from('{t}k');
+const OTHER = Buffer.from('{t}other');
+const ABSENT: Condition = { kind: 'CONDITION_ABSENT', version: 0 };
+const EXISTS: Condition = { kind: 'CONDITION_EXISTS', version: 0 };
+
+function value(ttlMs: number) {
+  return { value: Buffer.from('v'), codec: 1, ttlMs };
+}
+
+function batch(...items: BatchItem[]): Partial<Request> {
+  return { operation: 'batch', put: null, batch: { items } };
+}
+
+function check(key: Uint8Array, condition: Condition): BatchItem {
+  return { key, condition, operation: 'check', check: {} };
+}
+
+function rowsOf(node: BenchNode, table: number): string[] {
+  return [...node.rows.keys()].filter((row) => row.charCodeAt(8) === table).sort();
+}
+
+class Bench extends CoreBench {
+  leader = 'a';
+  private sequence = 0;
+
+  constructor(gate = EXPIRY_PROTOCOL) {
+    super(['a', 'b', 'c']);
+    this.protocolGate = gate;
+    this.lead('a', 1);
+    this.advance(200);
+  }
+
+  send(fields: Partial<Request>): number {
+    this.sequence += 1;
+    return this.put(this.leader, { sequence: this.sequence, key: KEY, ...fields });
+  }
+
+  /** Sends a request, and lets it be decided without a tick, so that the leader does not look for due keys. */
+  ask(fields: Partial<Request>): Reply {
+    const id = this.send(fields);
+    this.pump();
+    return this.node(this.leader).replies.findLast((reply) => reply.id === id)!;
+  }
+
+  /** Sends one run that puts these keys. */
+  sendRun(keys: readonly string[], ttlMs: number): void {
+    const items = keys.map(
+      (key): BatchItem => ({ key: Buffer.from(key), operation: 'put', put: value(ttlMs) }),
+    );
+    this.send({ key: items[0]!.key, operation: 'batch', put: null, batch: { items, run: true } });
+  }
+
+  /** Puts `count` keys that begin with `prefix`, in runs. */
+  sendMany(prefix: string, count: number, ttlMs: number): void {
+    for (let from = 0; from < count; from += 64) {
+      const length = Math.min(64, count - from);
+      this.sendRun(
+        Array.from({ length }, (_, at) => `${prefix}${from + at}`),
+        ttlMs,
+      );
+    }
+  }
+
+  /** What a watch is told of the entries behind `after`. */
+  changesAfter(after: number): string[] {
+    const range = { from: Buffer.alloc(0), to: Buffer.alloc(0), allKeyspaces: false, keysOnly: false };
+    const watch = { partition: 0, after, now: false, ...range, bytesMax: 1_000_000, waitMs: 0 };
+    const { changes } = this.ask({ operation: 'watch', put: null, watch }).changes!;
+    return changes.map(
+      ({ key, deleted, touched }) => `${toLatin1(key)} ${deleted ? 'deleted' : touched ? 'touched' : 'put'}`,
+    );
+  }
+
+  /** The keys of each `expireKeys` entry in the leader's log. */
+  expiries(): string[][] {
+    return this.node(this.leader).wal.flatMap(({ payload }) => {
+      const { command } = decodeEntry(payload);
+      return command.kind === 'expireKeys'
+        ? [command.due.map(({ key }) => toLatin1(splitUserKey(key).key))]
+        : [];
+    });
+  }
+
+  expectEqualReplicas(): void {
+    this.advance(1_000);
+    const contents = this.nodes.map((node) =>
+      [TABLE_VALUES, TABLE_EXPIRIES].flatMap((table) =>
+        rowsOf(node, table).map((row) => row.slice(8) + toLatin1(node.rows.get(row)!)),
+      ),
+    );
+    expect(contents).toEqual(Array(3).fill(contents[0]));
+  }
+}
+
+/** A partition in which KEY has expired, and the leader has not noticed yet. */
+function expired(gate?: number, fields: Partial<Request> = { put: value(TTL_MS) }) {
+  const bench = new Bench(gate);
+  const { version } = bench.ask(fields).receipt!;
+  bench.advance(200);
+  bench.leap(TTL_MS - 200);
+  return { bench, version };
+}
+
+describe('a write behind the expiry time of its key', () => {
+  const ofVersion = (version: number): Condition => ({ kind: 'CONDITION_VERSION', version });
+  const failing: Record<string, (version: number) => Partial<Request>> = {
+    'a put if it exists': () => ({ condition: EXISTS }),
+    'a put on its version': (version) => ({ condition: ofVersion(version) }),
+    'a delete on its version': (version) => ({
+      operation: 'delete',
+      put: null,
+      delete: {},
+      condition: ofVersion(version),
+    }),
+    expire: () => ({ operation: 'touch', put: null, touch: { ttlMs: 60_000 } }),
+    persist: () => ({ operation: 'touch', put: null, touch: { ttlMs: 0 } }),
+    'a fenced write': () => batch({ key: OTHER, operation: 'put', put: value(0) }, check(KEY, EXISTS)),
+    'a batch that fails for another key': () =>
+      batch({ key: KEY, operation: 'put', put: value(0) }, check(OTHER, EXISTS)),
+    'a put with an idempotency key': () => ({ condition: EXISTS, idempotencyKey: Buffer.from('i') }),
+  };
+
+  it.each(Object.keys(failing))('fails, removes the key and tells watches: %s', (name) => {
+    const { bench, version } = expired();
+    const { receipt } = bench.ask(failing[name]!(version));
+    expect(receipt).toMatchObject({ conditionFailed: true, version: 0 });
+    expect(bench.changesAfter(version)).toEqual(['{t}k deleted']);
+    bench.expectEqualReplicas();
+    // Now from the stored log.
+    expect(bench.changesAfter(version)).toEqual(['{t}k deleted']);
+    expect(bench.expiries()).toEqual([]);
+  });
+
+  it('takes the key if it asks for an absent one', () => {
+    const { bench, version } = expired();
+    expect(bench.ask({ condition: ABSENT }).receipt).toMatchObject({ conditionFailed: false });
+    expect(bench.changesAfter(version)).toEqual(['{t}k put']);
+    bench.expectEqualReplicas();
+    expect(rowsOf(bench.node('a'), TABLE_EXPIRIES)).toEqual([]);
+  });
+
+  it('removes a key that it only checks', () => {
+    const { bench, version } = expired();
+    const { receipt } = bench.ask(batch(check(KEY, ABSENT), { key: OTHER, operation: 'put', put: value(0) }));
+    expect(receipt).toMatchObject({ conditionFailed: false });
+    expect(bench.changesAfter(version)).toEqual(['{t}other put', '{t}k deleted']);
+  });
+
+  it('starts a counter again, with a new time to live', () => {
+    const add = { operation: 'increment', put: null, increment: { delta: 5, ttlMs: TTL_MS } } as const;
+    const { bench } = expired(EXPIRY_PROTOCOL, add);
+    expect(bench.ask(add).receipt?.counter).toBe(5);
+    bench.advance(TTL_MS - 20);
+    expect(bench.ask(add).receipt?.counter).toBe(10);
+  });
+
+  it('still sees the key one millisecond before that time', () => {
+    const bench = new Bench();
+    bench.ask({ put: value(TTL_MS) });
+    bench.leap(TTL_MS - 1);
+    expect(bench.ask({ condition: ABSENT }).receipt?.conditionFailed).toBe(true);
+  });
+
+  it('sees the key as absent as the first write after a restart', () => {
+    const { bench } = expired();
+    for (const node of bench.nodes) node.restart();
+    bench.leap(0);
+    bench.lead('b', 2);
+    bench.leader = 'b';
+    expect(bench.ask({ condition: ABSENT }).receipt?.conditionFailed).toBe(false);
+    expect(bench.expiries()).toEqual([]);
+    bench.expectEqualReplicas();
+  });
+
+  it('sees the key as before while the protocol gate is not raised, and appends nothing that older builds refuse', () => {
+    const { bench } = expired(UNGATED_PROTOCOL);
+    expect(bench.ask({ condition: ABSENT }).receipt?.conditionFailed).toBe(true);
+    expect(bench.node('a').wal.filter(({ payload }) => payload[3]! > 7)).toEqual([]);
+    bench.setProtocolGate(EXPIRY_PROTOCOL);
+    expect(bench.ask({ condition: ABSENT }).receipt?.conditionFailed).toBe(false);
+    bench.expectEqualReplicas();
+  });
+
+  it('is decided alike by followers that have not heard of the gate', () => {
+    const { bench } = expired(UNGATED_PROTOCOL);
+    bench.setProtocolGate(EXPIRY_PROTOCOL, [bench.node('a')]);
+    expect(bench.ask({ condition: ABSENT }).receipt?.conditionFailed).toBe(false);
+    bench.expectEqualReplicas();
+  });
+});
+
+describe('the table of expiry times', () => {
+  it('keeps one row of a key that is renewed by puts, runs and `expire`', () => {
+    const bench = new Bench();
+    for (let turn = 0; turn < 10; turn++) {
+      bench.ask({ put: value(60_000) });
+      bench.advance(40);
+      bench.sendRun(['{t}k', 'second'], 60_000);
+      bench.advance(40);
+      bench.ask({ operation: 'touch', put: null, touch: { ttlMs: 60_000 } });
+      bench.advance(40);
+    }
+    bench.expectEqualReplicas();
+    expect(rowsOf(bench.node('a'), TABLE_EXPIRIES)).toHaveLength(2);
+  });
+
+  it('is not read for writes without a time to live, nor are their keys', () => {
+    const bench = new Bench();
+    for (const node of bench.nodes) node.storeReads = false;
+    expect(bench.ask({}).receipt?.durability).toBe('quorum');
+    expect(bench.ask({ key: OTHER, operation: 'delete', put: null, delete: {} }).receipt?.durability).toBe(
+      'quorum',
+    );
+  });
+});
+
+describe.each([UNGATED_PROTOCOL, EXPIRY_PROTOCOL])('the leader, with the protocol gate at %i,', (gate) => {
+  it('removes a value ahead of a backlog of superseded rows', () => {
+    const bench = new Bench(gate);
+    bench.sendMany('dead', 4 * EXPIRY_KEYS_MAX, TTL_MS);
+    bench.sendMany('dead', 4 * EXPIRY_KEYS_MAX, 0);
+    bench.ask({ put: value(TTL_MS + 1) });
+    bench.leap(TTL_MS);
+    bench.advance(20);
+    const entries = bench.expiries();
+    expect(entries[0]).toContain('{t}k');
+    expect(Math.max(...entries.map((keys) => keys.length))).toBe(EXPIRY_KEYS_MAX);
+    bench.expectEqualReplicas();
+    expect(rowsOf(bench.node('a'), TABLE_EXPIRIES)).toEqual([]);
+    expect(rowsOf(bench.node('a'), TABLE_VALUES)).toHaveLength(4 * EXPIRY_KEYS_MAX);
+  });
+
+  it('keeps up with writes that add more expiry times in a round than one entry removes', () => {
+    const bench = new Bench(gate);
+    // A round then takes two turns.
+    bench.latencyMs = 20;
+    const { expiry } = bench.node('a').driver.leadership!;
+    for (let turn = 0; turn < 30; turn++) {
+      bench.sendMany(`${turn}-`, EXPIRY_KEYS_MAX, 1);
+      bench.advance(20);
+    }
+    expect(expiry.latenessMs).toBeLessThan(200);
+  });
+
+  it('finds a key that is due before all that it knows of', () => {
+    const bench = new Bench(gate);
+    bench.ask({ key: OTHER, put: value(60_000) });
+    bench.ask({ put: value(1) });
+    bench.advance(200);
+    bench.ask({ put: value(1) });
+    bench.advance(200);
+    expect(bench.expiries()).toEqual([['{t}k'], ['{t}k']]);
+  });
+});

@@ -1,0 +1,98 @@
+/**
+ * What expiry does to values and to the table of expiry times: the leader's `expireKeys` entries, and writes that check expiry.
+ * Pure functions of the entry and the current values. The only clock is the entry's timestamp, so every replica decides the same.
+ *
+ * A write that checks expiry (`Entry.checksExpiry`) reads the keys that it names, and:
+ *   - treats a value whose time has come as absent;
+ *   - removes such a value, even if the write itself has no effect;
+ *   - removes the expiry row of a value that it replaces, so that renewals leave no rows behind.
+ * A blind write without a time to live reads nothing, because that is the hot path. The expiry row of a value that it replaces
+ * stays until it is due.
+ * INVARIANT: every value that expires has its row in the table of expiry times.
+ * INVARIANT: an entry that does not check expiry is decided as it was before protocol 6.
+ */
+
+import { assert } from '../../../common/errors.ts';
+import { applyRequest, isBlind, type Need, needsOf, touchedKeys, type Values } from './apply.ts';
+import { type Command, type Entry, type KeyCommand, keyCommands } from './entry.ts';
+import type { DueKey } from './layout.ts';
+import type { WriteResult } from './result.ts';
+
+/** The values, and their rows in the table of expiry times. `write` adds the row of a value that expires. */
+export interface ExpiringValues extends Values {
+  removeExpiry(row: DueKey): void;
+}
+
+type Write = Pick<Entry, 'command' | 'checksExpiry'>;
+
+/** Tells whether the expiry time `expiresAt` (0: never) has come at the log time `time`, both in ms. */
+export function isExpired(expiresAt: number, time: number): boolean {
+  return expiresAt > 0 && expiresAt <= time;
+}
+
+function putsExpiring(command: KeyCommand): boolean {
+  return command.kind === 'put' && command.expiresAt > 0;
+}
+
+/** Tells whether a command is a client's write that checks expiry where the protocol gate allows it. */
+export function involvesExpiry(command: Command): boolean {
+  if ('key' in command) return putsExpiring(command) || !isBlind(command);
+  return command.kind === 'once' || (command.kind === 'batch' && command.items.some(involvesExpiry));
+}
+
+/** Returns the current values that the decision of an entry needs. */
+export function needsOfEntry({ command, checksExpiry }: Write): readonly Need[] {
+  if (checksExpiry !== true) return needsOf(command);
+  const commands = keyCommands(command);
+  // A write that can fail must remove the expired keys that it would have overwritten, too.
+  const read = isBlind(command) ? commands.filter(putsExpiring) : commands;
+  const needs = read.map(({ key, kind }) => ({ key, whole: kind === 'touch' }));
+  return command.kind === 'once' ? [{ key: command.record, whole: true }, ...needs] : needs;
+}
+
+/** Returns the user keys that a command only checks. */
+export function checkedKeys(command: Command): Uint8Array[] {
+  return keyCommands(command).flatMap(({ kind, key }) => (kind === 'check' ? [key] : []));
+}
+
+/** Returns the user keys whose values an entry may change: those that it writes, and those that it may find expired. */
+export function changeableKeys({ command, checksExpiry }: Write): readonly Uint8Array[] {
+  return checksExpiry === true ? keyCommands(command).map(({ key }) => key) : touchedKeys(command);
+}
+
+/** Applies the entry of a client's request that checks expiry and has not been applied before. */
+export function applyCheckingExpiry(entry: Entry, values: ExpiringValues): WriteResult {
+  const expiring: DueKey[] = [];
+  for (const { key } of needsOfEntry(entry)) {
+    const expiresAt = values.current(key)?.expiresAt ?? 0;
+    if (expiresAt > 0) expiring.push({ key, expiresAt });
+  }
+  if (expiring.length === 0) return applyRequest(entry, values);
+  const result = applyRequest(entry, withoutExpired(values, entry.timestamp));
+  for (const row of expiring) {
+    const stored = values.current(row.key);
+    const isWritten = stored === null || stored.version === entry.index;
+    if (!isWritten && isExpired(row.expiresAt, entry.timestamp)) values.write(row.key, null);
+    if (values.current(row.key)?.expiresAt !== row.expiresAt) values.removeExpiry(row);
+  }
+  return result;
+}
+
+function withoutExpired(values: Values, time: number): Values {
+  return {
+    current: (key) => {
+      const stored = values.current(key);
+      return stored !== null && isExpired(stored.expiresAt, time) ? null : stored;
+    },
+    write: (key, stored) => values.write(key, stored),
+  };
+}
+
+/** Removes the values that still expire at the named times, and the rows of these times. A key that was written since has another time. */
+export function applyExpireKeys(due: readonly DueKey[], entry: Entry, values: ExpiringValues): void {
+  for (const row of due) {
+    assert(isExpired(row.expiresAt, entry.timestamp), 'nothing expires before its time');
+    if (values.current(row.key)?.expiresAt === row.expiresAt) values.write(row.key, null);
+    values.removeExpiry(row);
+  }
+}

@@ -1,0 +1,30 @@
+/** Deliberate bugs of expiry, and of the protocol gate that switches its entries on. */
+import type { Mutant } from './mutant.ts';
+
+/** A part of list.ts. */
+export const EXPIRY_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'a write sees a value that has expired',
+    breaks: ['G2'],
+    edits: [{ in: 'withoutExpired', returns: 'values' }],
+    test: 'takes the key if it asks for an absent one',
+  },
+  {
+    name: 'a quorum read does not wait for a check that may remove its key',
+    breaks: ['G2', 10],
+    edits: [{ in: 'changeableKeys', returns: 'touchedKeys(command)' }],
+    test: 'include those that a write only checks, if it checks expiry',
+  },
+  {
+    name: 'a check removes an expired key while its copies still answer',
+    breaks: ['G2', 12],
+    edits: [{ in: 'checkedKeys', returns: '[]' }],
+    test: 'waits for the copies only once their value has expired',
+  },
+  {
+    name: 'the protocol gate forgets the nodes that are down',
+    breaks: ['G1'],
+    edits: [{ in: 'supportedProtocol', variable: 'stored', to: '[]' }],
+    test: 'waits for an old node that is down, also under the next controller',
+  },
+];
