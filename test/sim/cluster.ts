@@ -22,6 +22,7 @@ import {
 } from '../../src/common/topology.ts';
 import type { NodeCoreOptions } from '../../src/node/core/host/options.ts';
 import { DedupTable } from '../../src/node/core/state/dedup-table.ts';
+import type { StoreEntry } from '../../src/router/controller/index.ts';
 import type { StoreState } from '../../src/router/store/topology-store.ts';
 import { ClientChecks } from './checks/client-checks.ts';
 import { watchCopies } from './checks/copy-checks.ts';
@@ -46,6 +47,7 @@ import { SimNode } from './servers/sim-node.ts';
 import { SimRouter } from './servers/sim-router.ts';
 import { type Fate, SimTopologyStore } from './servers/sim-topology-store.ts';
 import { nodeServer, SimSessions } from './sim-streams.ts';
+import { Versions } from './versions.ts';
 import type { World } from './world.ts';
 
 /** The shape of a cluster; whatever is absent is drawn from the seed. */
@@ -158,6 +160,7 @@ export class Cluster {
   /** While true, the topology store leaves the outcome of many writes unknown. */
   storeUnsure = false;
   readonly salter: Salter;
+  readonly versions: Versions;
   readonly readers = new RangeReaders();
   private readonly numbers: ClusterNumbers;
 
@@ -184,6 +187,8 @@ export class Cluster {
       { length: shape.partitions },
       (_, partition) => new GhostPartition(world, partition, new DedupTable(limits)),
     );
+    this.versions = new Versions(world);
+    for (const ghost of this.ghosts) ghost.onEntry = (where, entry) => this.versions.committed(where, entry);
     this.invariants = new Invariants(world, this.ghosts);
     this.rows = new RowChecks(world, this.ghosts);
     this.checks = new ClientChecks(world, this.ghosts, this.invariants);
@@ -192,15 +197,7 @@ export class Cluster {
       random: () => world.random.next(),
       fate: () =>
         this.storeUnsure ? world.pick<Fate>(['normal', 'lost', 'applied', 'applied-late']) : 'normal',
-      committed: ({ entries }) => {
-        this.backups.push(this.store.state());
-        for (const { value } of entries) {
-          if ('run' in value) this.nodeRecords.set(value.id, value);
-          if (!('partition' in value)) continue;
-          this.invariants.recordWritten(value);
-          for (const listener of [...this.recordListeners]) listener(value);
-        }
-      },
+      committed: ({ entries }) => this.stored(entries),
     });
     const { leaseMs } = shape;
     this.etcd =
@@ -235,6 +232,18 @@ export class Cluster {
     this.routers = this.makeRouters();
     this.salter = new Salter(world, this.nodes, this.workload);
     if (isSalted(world)) watchCopies(this);
+  }
+
+  /** The topology store has taken these entries. */
+  private stored(entries: readonly StoreEntry[]): void {
+    this.backups.push(this.store.state());
+    for (const { value } of entries) {
+      if ('clusterId' in value) this.versions.gateStored(value.protocolGate ?? 0, this.nodeRecords.values());
+      if ('run' in value) this.nodeRecords.set(value.id, value);
+      if (!('partition' in value)) continue;
+      this.invariants.recordWritten(value);
+      for (const listener of [...this.recordListeners]) listener(value);
+    }
   }
 
   /** The first one that runs and does not stand by. */
@@ -337,6 +346,7 @@ export class Cluster {
       clients: checks,
       peers,
       control,
+      versions: this.versions,
       core,
       segmentBytes: world.pick([600, 4_096]),
       // As in the product, well below the silence that counts as death.
@@ -413,7 +423,8 @@ export class Cluster {
       restAfterMs: world.between(30, 300),
     };
     const leasing = etcd && { etcd, checks: new SeatChecks(world, etcd) };
-    const around = { world, control, store, leasing, bootstrap, options };
+    const protocolMax = () => this.versions.startController(etcd !== null || shape.controllers === 1);
+    const around = { world, control, store, leasing, bootstrap, options, protocolMax };
     return Array.from({ length: shape.controllers }, (_, at) => new SimController(`c${at + 1}`, around));
   }
 }

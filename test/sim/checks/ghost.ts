@@ -86,6 +86,8 @@ export class GhostPartition {
   private readonly log: GhostEntry[] = [];
   /** Of the entry that is being committed. */
   private changes: GhostChange[] = [];
+  /** Keys that this entry has found expired, and has not written yet. */
+  private hidden = new Set<string>();
   private readonly keys = new Map<string, KeyState[]>();
   private readonly effects = new Map<string, number>();
   private readonly refusals = new Map<string, Verdict>();
@@ -93,6 +95,8 @@ export class GhostPartition {
   /** By key of the record: what the write came to that left it. */
   private readonly records = new Map<string, { readonly fingerprint: string; readonly verdict: Verdict }>();
   private readonly sessions: DedupTable;
+  /** Told of every entry before it is committed. */
+  onEntry: (where: string, entry: Entry) => void = () => {};
   /** Of salted counters. */
   private readonly subSets = new Map<string, SubSet>();
   /** Requests that were told `not_applied`, by name. */
@@ -124,6 +128,7 @@ export class GhostPartition {
     const entry = decodeEntry(payload);
     const world: World = this.world;
     world.check(entry.index === this.log.length + 1, () => `ghost of p${this.partition} grows in order`);
+    this.onEntry(`p${this.partition}/${entry.index}`, entry);
     this.changes = [];
     const effect = this.perform(entry);
     this.log.push({ entry, hash, effect, changes: this.changes });
@@ -209,9 +214,28 @@ export class GhostPartition {
       before === undefined,
       () => `invariant 11: ${name} takes effect twice: ${before} and ${where}`,
     );
+    if (entry.checksExpiry !== true) return this.request(name, entry);
+    const named = keyCommands(command).map(({ key }) => key);
+    const expired = (command.kind === 'once' ? [command.record, ...named] : named)
+      .map(toLatin1)
+      .filter((key) => {
+        const { kind, expiresAt } = this.lastOf(key);
+        return kind !== 'absent' && expiresAt > 0 && expiresAt <= entry.timestamp;
+      });
+    this.hidden = new Set(expired);
+    const effect = this.request(name, entry);
+    if (expired.length > 0) this.world.count(`write met an expired key: ${effect}`);
+    // What the write has not replaced is removed, and watches are told so after its other changes.
+    for (const key of this.hidden) this.push(key, { ...ABSENT, index: entry.index });
+    return effect;
+  }
+
+  /** Carries out a request that is not a duplicate. */
+  private request(name: string, entry: Entry): GhostEntry['effect'] {
+    const { command } = entry;
     if (command.kind !== 'once') return this.execute(name, entry, command);
     const record = this.records.get(toLatin1(command.record));
-    if (record === undefined || this.stateAt(toLatin1(command.record), entry.index).kind === 'absent') {
+    if (record === undefined || this.seenBy(command.record, entry.index).kind === 'absent') {
       return this.execute(name, entry, command.write, command);
     }
     if (record.fingerprint !== toLatin1(command.fingerprint)) return 'refused';
@@ -269,7 +293,13 @@ export class GhostPartition {
   }
 
   private stateOf({ key }: KeyCommand, index: number): KeyState {
-    return this.stateAt(toLatin1(key), index);
+    return this.seenBy(key, index);
+  }
+
+  /** The state of a key as the write at `index` sees it. */
+  private seenBy(key: Uint8Array, index: number): KeyState {
+    const name = toLatin1(key);
+    return this.hidden.has(name) ? ABSENT : this.stateAt(name, index);
   }
 
   /** Version of what a key holds; 0: nothing. */
@@ -332,6 +362,7 @@ export class GhostPartition {
   }
 
   private push(key: string, state: KeyState): void {
+    this.hidden.delete(key);
     this.changes.push({ key, state });
     const states = this.keys.get(key);
     if (states === undefined) this.keys.set(key, [state]);
@@ -340,7 +371,7 @@ export class GhostPartition {
 
   private write(command: KeyCommand, index: number): void {
     const key = toLatin1(command.key);
-    const last = this.stateAt(key, index);
+    const last = this.stateOf(command, index);
     if (command.kind === 'put') {
       const { expiresAt } = command;
       this.push(key, { index, kind: 'value', content: toLatin1(command.value), expiresAt });

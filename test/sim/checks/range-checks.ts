@@ -186,6 +186,8 @@ export class RangeChecks {
     for (const [{ entry }] of expected) world.count(`watch told ${entry.command.kind}`);
     for (let at = after + 1; at <= index; at += 1) {
       const { effect, changes: done } = ghost.at(at)!;
+      if (effect === 'condition' && done.some(({ key }) => isAsked(key, asked)))
+        world.count('watch told an expiry by a failed condition');
       if (effect !== 'none' && done.length === 0) world.count(`watch passed over ${effect}`);
     }
   }
@@ -219,7 +221,7 @@ function isChange(
   keysOnly: boolean,
 ): boolean {
   const command = keyCommands(entry.command).find((one) => toLatin1(one.key) === key);
-  const isTouch = command?.kind === 'touch';
+  const isTouch = command?.kind === 'touch' && state.kind !== 'absent';
   return (
     change.touched === isTouch &&
     nameOf(change) === key &&

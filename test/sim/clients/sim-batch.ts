@@ -13,6 +13,11 @@ const ITEMS_MAX = 4;
 /** Draws a condition, given that the last version that was shown of the key is `version`. */
 export type NextCondition = (world: World, version: number, kind: Wish['kind']) => Condition;
 
+/** Draws a time to live in ms. Many are so short that the key's next write finds it expired before the leader has removed it. */
+export function nextTtl(world: World): number {
+  return 1 + Math.floor(1_500 * world.random.next() ** 3);
+}
+
 /** Draws the operations of a batch. */
 export function nextItems(world: World, checks: ClientChecks, nextCondition: NextCondition): Item[] {
   const keys = [...TAGGED_KEYS, ...TAGGED_COUNTERS];
@@ -22,7 +27,7 @@ export function nextItems(world: World, checks: ClientChecks, nextCondition: Nex
     const key = world.pick(keys);
     keys.splice(keys.indexOf(key), 1);
     const version = checks.versionOf(key);
-    const ttlMs = world.chance(0.2) ? Math.ceil(world.between(1, 1_500)) : 0;
+    const ttlMs = world.chance(0.2) ? nextTtl(world) : 0;
     const level = world.random.next();
     if (level < 0.15) {
       items.push({ key, kind: 'check', condition: nextCondition(world, version, 'put'), ttlMs: 0 });

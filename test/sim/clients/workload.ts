@@ -5,7 +5,7 @@ import type { Condition } from '../../../src/wire/protocol/messages.ts';
 import type { ClientChecks, Wish } from '../checks/client-checks.ts';
 import { MIXED_PREFIX } from '../checks/spread-checks.ts';
 import type { World } from '../world.ts';
-import { isBlind, nextItems } from './sim-batch.ts';
+import { isBlind, nextItems, nextTtl } from './sim-batch.ts';
 
 /** What a client does. */
 export interface Workload {
@@ -85,7 +85,7 @@ export function nextOperation(world: World, workload: Workload, checks: ClientCh
   const conditional = !read && !counter && ack !== 'leader' && world.chance(0.3);
   const lives =
     kind === 'put' || kind === 'increment' ? world.chance(0.2) : kind === 'touch' && world.chance(0.7);
-  const ttlMs = lives ? Math.ceil(world.between(1, 1_500)) : 0;
+  const ttlMs = lives ? nextTtl(world) : 0;
   const once = !read && ack !== 'leader' && world.chance(0.1) ? nextOnce(world) : '';
   return {
     kind,
@@ -113,7 +113,7 @@ export function nextBurst(world: World, workload: Workload): Wish[] {
   const keys = all.filter((key) => homeOf(key) === home);
   return Array.from({ length: Math.floor(world.between(2, BURST_MAX + 1)) }, (): Wish => {
     const kind = read ? 'get' : world.chance(0.2) ? 'delete' : 'put';
-    const ttlMs = kind === 'put' && world.chance(0.2) ? Math.ceil(world.between(1, 1_500)) : 0;
+    const ttlMs = kind === 'put' && world.chance(0.2) ? nextTtl(world) : 0;
     return { kind, key: world.pick(keys), ack, condition: null, ttlMs, ...SINGLE, ...DEFAULT_READ };
   });
 }

@@ -27,6 +27,8 @@ const CONTROLLER_TICK_MS = 30;
 
 /** What a controller works with. */
 export interface ControllerSurroundings {
+  /** Draws the protocol version of a controller run. */
+  protocolMax(): number;
   readonly world: World;
   readonly control: ControlLinks;
   readonly store: TopologyStore;
@@ -251,7 +253,8 @@ export class SimController {
     this.announced = false;
     this.heard.clear();
     this.inquired.clear();
-    this.core = new Controller({ random: world.random, bootstrap, options });
+    const protocolMax = this.around.protocolMax();
+    this.core = new Controller({ random: world.random, bootstrap, options: { ...options, protocolMax } });
     return this.core;
   }
 
@@ -326,6 +329,7 @@ export class SimController {
       world.count(`rejected ${code}`);
       // Whether it is an old copy, the node knows: what is rejected here may be a run that has ended meanwhile.
       if (code === 'ROLLED_BACK') control.toNode(this.id, node, { rolledBack: message });
+      else if (code === 'VERSION_MISMATCH') control.toNode(this.id, node, { belowGate: true });
       else control.close(this.id, node);
     }
   }

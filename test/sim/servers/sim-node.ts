@@ -19,6 +19,7 @@ import type { NodeAttachment } from '../../../src/router/controller/state/nodes.
 import type { PeerMessage, Reply, Request } from '../../../src/wire/protocol/messages.ts';
 import type { ClientChecks } from '../checks/client-checks.ts';
 import type { RowChecks } from '../checks/row-checks.ts';
+import type { Versions } from '../versions.ts';
 import { SimulationFailure, type World } from '../world.ts';
 import type { ControlLinks, ToNode } from './control-links.ts';
 import { heartbeatOf } from './heartbeat.ts';
@@ -42,6 +43,7 @@ export interface NodeSurroundings extends DirectorySurroundings {
   readonly peers: PeerLinks;
   readonly control: ControlLinks;
   readonly core: Omit<NodeCoreOptions, 'nodeId' | 'incarnation' | 'boot' | 'run' | 'random'>;
+  readonly versions: Versions;
   readonly segmentBytes: number;
   /** Between the ticks, and so the heartbeats, of a node at rest. */
   readonly pulseMs: number;
@@ -63,6 +65,8 @@ export class SimNode {
   readonly directory: SimDirectory;
   private wal: Wal | null = null;
   private readonly around: NodeSurroundings;
+  /** The highest protocol version of this process, as the controller is told. */
+  private protocol = 0;
   private life = 0;
   private startedAt = 0;
   private inbox: (() => void)[] = [];
@@ -127,6 +131,7 @@ export class SimNode {
     this.failure = null;
     this.life += 1;
     this.startedAt = world.now;
+    this.protocol = this.around.versions.startNode(this.id, this.place.joins);
     this.heartbeats = 0;
     this.told = [];
     this.guard(() => this.recover());
@@ -241,6 +246,8 @@ export class SimNode {
   controllerMessage(message: ToNode): void {
     const { topology, seals, prepares, rolledBack } = message;
     if (rolledBack !== undefined) return this.rejected(rolledBack);
+    // Its operator upgrades it.
+    if (message.belowGate === true) return this.restart();
     if (topology !== undefined) this.topologyPushed(topology);
     for (const seal of seals ?? []) this.event((core) => core.seal(seal));
     for (const prepare of prepares ?? []) this.event((core) => core.prepare(prepare));
@@ -289,7 +296,15 @@ export class SimNode {
     const { incarnation, boot } = this;
     const reports = this.core.openingReports();
     const clusterId = topology?.clusterId ?? '';
-    return { incarnation, boot, register, clusterId, reports, knownTopology: topology };
+    return {
+      incarnation,
+      boot,
+      protocol: this.protocol,
+      register,
+      clusterId,
+      reports,
+      knownTopology: topology,
+    };
   }
 
   /** The topology that a client would be pushed, or null. */

@@ -1,0 +1,88 @@
+/**
+ * Protocol versions of the simulated processes, and the checks of the protocol gate. In most seeds all processes are current. In the others
+ * some nodes start with the version before the gate and are upgraded by their next restart, and some controller runs are held at that
+ * version. So the gate rises and falls during the run, and one log has entries of both kinds.
+ */
+import { PROTOCOL_MAX, UNGATED_PROTOCOL } from '../../src/common/limits.ts';
+import { createRandom, type Random } from '../../src/common/random.ts';
+import type { NodeRecord } from '../../src/common/topology.ts';
+import { type Entry, keyCommands } from '../../src/node/core/state/entry.ts';
+import type { World } from './world.ts';
+
+/** The chance that a node starts old, or that a controller run is held, in a seed with mixed versions. */
+const OLD_CHANCE = 0.3;
+
+/** Tells whether a seed has mixed versions: three of eleven, which meets every other choice by the seed. */
+export function isMixed(seed: number): boolean {
+  return seed % 11 >= 8;
+}
+
+/** The versions of one simulation. */
+export class Versions {
+  private readonly world: World;
+  /** Separate, so that these draws do not change what else a seed does. */
+  private readonly random: Random;
+  private readonly spoken = new Map<string, number>();
+  private readonly joined = new Set<string>();
+  private highestGate = UNGATED_PROTOCOL;
+
+  constructor(world: World) {
+    this.world = world;
+    this.random = createRandom(world.seed * 7 + 6);
+  }
+
+  private draw(): number {
+    return isMixed(this.world.seed) && this.random.next() < OLD_CHANCE ? UNGATED_PROTOCOL : PROTOCOL_MAX;
+  }
+
+  /** Returns the version of a node's process that starts now. */
+  startNode(id: string, joins: boolean): number {
+    if (joins) this.joined.add(id);
+    const protocol = this.spoken.has(id) ? PROTOCOL_MAX : this.draw();
+    this.spoken.set(id, protocol);
+    return protocol;
+  }
+
+  /** Returns the version of a controller run. Controllers that act side by side are all current, or they would never agree on the gate. */
+  startController(actsAlone: boolean): number {
+    return actsAlone ? this.draw() : PROTOCOL_MAX;
+  }
+
+  /** Checks a gate that the topology store has taken. `nodes`: the records that it holds. */
+  gateStored(gate: number, nodes: Iterable<NodeRecord>): void {
+    const isRaised = gate > this.highestGate;
+    this.highestGate = Math.max(this.highestGate, gate);
+    if (!isRaised) return;
+    for (const { id, membership } of nodes)
+      this.world.check(
+        // A node that joins may be admitted while this write is on its way. The gate then falls again.
+        membership === 'NODE_GONE' || this.joined.has(id) || this.spoken.get(id)! >= gate,
+        () => `protocol gate: raised to ${gate} while ${id} speaks ${this.spoken.get(id)}`,
+      );
+  }
+
+  /** Checks that a committed entry is of the kind that the gate allows, and demands. */
+  committed(where: string, { command, requestId, checksExpiry }: Entry): void {
+    if (requestId === null) return;
+    const isPlain =
+      command.kind !== 'once' &&
+      keyCommands(command).every(
+        (one) =>
+          (one.kind === 'delete' || (one.kind === 'put' && one.expiresAt === 0)) &&
+          one.condition.kind === 'none',
+      );
+    if (checksExpiry === true) {
+      this.world.check(!isPlain, () => `protocol gate: ${where} is a plain write, and checks expiry`);
+      this.world.check(
+        this.highestGate > UNGATED_PROTOCOL,
+        () => `protocol gate: ${where} checks expiry, but the gate was never raised`,
+      );
+    } else if (!isPlain) {
+      this.world.check(
+        isMixed(this.world.seed),
+        () => `protocol gate: ${where} does not check expiry, though all processes are current`,
+      );
+      if (this.highestGate > UNGATED_PROTOCOL) this.world.count('write without the gate after it was raised');
+    }
+  }
+}
