@@ -1,10 +1,12 @@
-/** The released build as it was packed, in one cluster with the present one: nodes, routers, clients and commands of both. */
+/** Each released build as it was packed, in one cluster with the present one: nodes, routers, clients and commands of both. */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { RUN_PROTOCOL } from '../../src/common/limits.ts';
 import { underLoad } from '../support/faults.ts';
 import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
 import { type ClusterProcess, prepareCluster } from '../support/processes.ts';
+import { RELEASES } from '../support/releases.ts';
 import { cleanUpAfterEach, startUp, type UpCluster } from '../support/up-cluster.ts';
 import { INSTALL_MS, makeProject, ROOT, runIn } from '../support/user-project.ts';
 
@@ -45,11 +47,6 @@ await client.close();`;
 let project: string;
 let released: string;
 
-beforeAll(async () => {
-  project = await makeProject(join(ROOT, 'test/golden/ringkeep-642f510.tgz'));
-  released = join(project, 'node_modules/ringkeep');
-}, INSTALL_MS);
-afterAll(() => rmSync(project, { recursive: true, force: true }));
 cleanUpAfterEach();
 
 /** Runs Node in the released package, then in the present one; resolves with what each has printed. */
@@ -80,89 +77,100 @@ async function expectBothServed(url: string, keyspace: string): Promise<void> {
   for (const printed of await command('status', '--json')) expect(JSON.parse(printed).nodes).toHaveLength(3);
 }
 
-it('exports all that the released package did', async () => {
-  const [then, now] = await inBoth('--input-type=module', '-e', EXPORTS);
-  expect(now.split('\n')).toEqual(expect.arrayContaining(['ringkeep connect', ...then.split('\n')]));
-});
+describe.each(RELEASES)('beside $commit', ({ packed, protocol }) => {
+  beforeAll(async () => {
+    project = await makeProject(packed);
+    released = join(project, 'node_modules/ringkeep');
+  }, INSTALL_MS);
+  afterAll(() => rmSync(project, { recursive: true, force: true }));
 
-it('serves both builds in a cluster of both, while each process changes to the other one', {
-  timeout: 300_000,
-}, async () => {
-  const cluster = await prepareCluster({ partitions: PARTITIONS });
-  const old = new Set<ClusterProcess>([cluster.router, cluster.node('n1'), cluster.node('n2')]);
-  for (const member of cluster.processes)
-    member.surround((launch) =>
-      old.has(member) ? { ...launch, args: launch.args.with(0, join(released, 'bin/ringkeep.js')) } : launch,
-    );
-  await cluster.start();
-  await cluster.whenHealthy();
-  await expectBothServed(cluster.url, 'before');
-  const change = async (): Promise<void> => {
-    for (const member of cluster.processes) {
-      await member.kill(member.name === 'n2' ? 'SIGKILL' : 'SIGTERM');
-      if (!old.delete(member)) old.add(member);
-      await member.start();
-      await cluster.whenHealthy();
+  it('exports all that the released package did', async () => {
+    const [then, now] = await inBoth('--input-type=module', '-e', EXPORTS);
+    expect(now.split('\n')).toEqual(expect.arrayContaining(['ringkeep connect', ...then.split('\n')]));
+  });
+
+  it('serves both builds in a cluster of both, while each process changes to the other one', {
+    timeout: 300_000,
+  }, async () => {
+    const cluster = await prepareCluster({ partitions: PARTITIONS });
+    const old = new Set<ClusterProcess>([cluster.router, cluster.node('n1'), cluster.node('n2')]);
+    for (const member of cluster.processes)
+      member.surround((launch) =>
+        old.has(member)
+          ? { ...launch, args: launch.args.with(0, join(released, 'bin/ringkeep.js')) }
+          : launch,
+      );
+    await cluster.start();
+    await cluster.whenHealthy();
+    await expectBothServed(cluster.url, 'before');
+    const change = async (): Promise<void> => {
+      // Some node is old at all times. Otherwise the protocol gate rises, and going back takes the steps of protocol-gate.test.ts.
+      for (const member of [cluster.router, ...['n1', 'n3', 'n2'].map((name) => cluster.node(name))]) {
+        await member.kill(member.name === 'n2' ? 'SIGKILL' : 'SIGTERM');
+        if (!old.delete(member)) old.add(member);
+        await member.start();
+        await cluster.whenHealthy();
+      }
+    };
+    const load = await underLoad(cluster, PARTITIONS, change, { requestTimeoutMs: 60_000 });
+    expect([...load.failures]).toEqual([]);
+    await expectBothServed(cluster.url, 'after');
+    await expectEqualReplicas(cluster, PARTITIONS);
+  });
+
+  it('goes back to the released build with runs in the log', { timeout: 300_000 }, async () => {
+    const cluster = await prepareCluster({ partitions: PARTITIONS });
+    let isBack = false;
+    for (const member of cluster.processes)
+      member.surround((launch) =>
+        isBack ? { ...launch, args: launch.args.with(0, join(released, 'bin/ringkeep.js')) } : launch,
+      );
+    await cluster.start();
+    await cluster.whenHealthy();
+    expect(await burst(ROOT, cluster.url, 'routed', 'runs', 'write')).toBe('true\n');
+    // No checkpoint is made: the runs are in the log that the released build recovers from.
+    await Promise.all(cluster.processes.map((member) => member.kill('SIGKILL')));
+    isBack = true;
+    await cluster.start();
+    await cluster.whenHealthy();
+    for (const build of [released, ROOT]) await burst(build, cluster.url, 'direct', 'runs', 'read');
+    expect(await burst(ROOT, cluster.url, 'routed', 'runs', 'write')).toBe(`${protocol >= RUN_PROTOCOL}\n`);
+    await expectEqualReplicas(cluster, PARTITIONS);
+  });
+
+  it('switches a cluster of the released build to secure, and serves its clients until the last step', {
+    timeout: 300_000,
+  }, async () => {
+    const where = ['--data', join(project, 'switched')];
+    const old = await startUp([...where, '--partitions', `${PARTITIONS}`], join(released, 'bin/ringkeep.js'));
+    await burst(released, old.ready.url, 'routed', 'kept', 'write');
+    expect(await old.end('SIGTERM')).toBe(0);
+
+    const plainUrl = ({ ready }: UpCluster) => ready.url.replace('ringkeeps:', 'ringkeep:');
+    const both = await startUp([...where, '--secure', '--allow-plain']);
+    for (const mode of ['routed', 'direct']) {
+      await burst(released, plainUrl(both), mode, 'kept', 'read');
+      await burst(released, plainUrl(both), mode, mode, 'write');
     }
-  };
-  const load = await underLoad(cluster, PARTITIONS, change, { requestTimeoutMs: 60_000 });
-  expect([...load.failures]).toEqual([]);
-  await expectBothServed(cluster.url, 'after');
-  await expectEqualReplicas(cluster, PARTITIONS);
-});
+    expect(await both.end('SIGTERM')).toBe(0);
 
-it('goes back to the released build with runs in the log', { timeout: 300_000 }, async () => {
-  const cluster = await prepareCluster({ partitions: PARTITIONS });
-  let isBack = false;
-  for (const member of cluster.processes)
-    member.surround((launch) =>
-      isBack ? { ...launch, args: launch.args.with(0, join(released, 'bin/ringkeep.js')) } : launch,
-    );
-  await cluster.start();
-  await cluster.whenHealthy();
-  expect(await burst(ROOT, cluster.url, 'routed', 'runs', 'write')).toBe('true\n');
-  // No checkpoint is made: the runs are in the log that the released build recovers from.
-  await Promise.all(cluster.processes.map((member) => member.kill('SIGKILL')));
-  isBack = true;
-  await cluster.start();
-  await cluster.whenHealthy();
-  for (const build of [released, ROOT]) await burst(build, cluster.url, 'direct', 'runs', 'read');
-  expect(await burst(ROOT, cluster.url, 'routed', 'runs', 'write')).toBe('false\n');
-  await expectEqualReplicas(cluster, PARTITIONS);
-});
-
-it('switches a cluster of the released build to secure, and serves its clients until the last step', {
-  timeout: 300_000,
-}, async () => {
-  const where = ['--data', join(project, 'switched')];
-  const old = await startUp([...where, '--partitions', `${PARTITIONS}`], join(released, 'bin/ringkeep.js'));
-  await burst(released, old.ready.url, 'routed', 'kept', 'write');
-  expect(await old.end('SIGTERM')).toBe(0);
-
-  const plainUrl = ({ ready }: UpCluster) => ready.url.replace('ringkeeps:', 'ringkeep:');
-  const both = await startUp([...where, '--secure', '--allow-plain']);
-  for (const mode of ['routed', 'direct']) {
-    await burst(released, plainUrl(both), mode, 'kept', 'read');
-    await burst(released, plainUrl(both), mode, mode, 'write');
-  }
-  expect(await both.end('SIGTERM')).toBe(0);
-
-  const secure = await startUp([...where, '--secure']);
-  const refused = runIn(released, process.execPath, [
-    'bin/ringkeep.js',
-    'get',
-    'k1',
-    '--url',
-    plainUrl(secure),
-  ]);
-  await expect(refused).rejects.toThrow(/speaks TLS/);
-  const signedIn = [
-    '--env-file',
-    join(secure.ready.data, 'ringkeep.env'),
-    '--input-type=module',
-    '-e',
-    BURST,
-  ];
-  for (const keyspace of ['kept', 'routed', 'direct'])
-    await runIn(ROOT, process.execPath, [...signedIn, secure.ready.url, 'direct', keyspace, 'read']);
+    const secure = await startUp([...where, '--secure']);
+    const refused = runIn(released, process.execPath, [
+      'bin/ringkeep.js',
+      'get',
+      'k1',
+      '--url',
+      plainUrl(secure),
+    ]);
+    await expect(refused).rejects.toThrow(/speaks TLS/);
+    const signedIn = [
+      '--env-file',
+      join(secure.ready.data, 'ringkeep.env'),
+      '--input-type=module',
+      '-e',
+      BURST,
+    ];
+    for (const keyspace of ['kept', 'routed', 'direct'])
+      await runIn(ROOT, process.execPath, [...signedIn, secure.ready.url, 'direct', keyspace, 'read']);
+  });
 });

@@ -1,24 +1,22 @@
-/** `ringkeep upgrade` on real processes of the released build, which nothing but its answers brings to the present one. */
+/** `ringkeep upgrade` on real processes of the released builds, which nothing but its answers brings to the present one. */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { ShownStatus } from '../../src/cli/admin/status.ts';
 import type { Plan } from '../../src/cli/upgrade/plan.ts';
+import { PROTOCOL_MAX } from '../../src/common/limits.ts';
 import { VERSION } from '../../src/common/version.ts';
 import { runCommand } from '../support/command.ts';
 import { underLoad } from '../support/faults.ts';
 import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
 import { type ClusterProcess, prepareCluster } from '../support/processes.ts';
-import { INSTALL_MS, makeProject, ROOT } from '../support/user-project.ts';
+import { RELEASES } from '../support/releases.ts';
+import { INSTALL_MS, makeProject } from '../support/user-project.ts';
 
 const PARTITIONS = 6;
 const ZONES: Readonly<Record<string, string>> = { n1: 'c', n2: 'a', n3: 'b' };
 
 let project: string;
-beforeAll(async () => {
-  project = await makeProject(join(ROOT, 'test/golden/ringkeep-642f510.tgz'));
-}, INSTALL_MS);
-afterAll(() => rmSync(project, { recursive: true, force: true }));
 
 async function startReleased() {
   const cluster = await prepareCluster({ partitions: PARTITIONS });
@@ -35,64 +33,74 @@ async function startReleased() {
   return { cluster, old, run: (...args: string[]) => runCommand([...args, '--url', cluster.url]) };
 }
 
-it('upgrades a cluster under load by the plan alone, and no operation fails', async () => {
-  const { cluster, old, run } = await startReleased();
-  const plan = async () => JSON.parse((await run('upgrade', 'plan', '--wait', '--json')).stdout) as Plan;
-  const before = await plan();
-  expect(before).toMatchObject({ state: 'ready', warnings: [expect.stringContaining('the only router')] });
-  expect(before.steps.map(({ version }) => version)).toEqual([null, null, null, null]);
-  const { routers } = JSON.parse((await run('status', '--json')).stdout) as ShownStatus;
-  const { address, pid } = cluster.router;
-  expect(routers).toMatchObject([
-    { id: 'router', address, pid, controller: true, store: 'embedded', protocol: 4 },
-  ]);
+describe.each(RELEASES)('from $commit', (release) => {
+  beforeAll(async () => {
+    project = await makeProject(release.packed);
+  }, INSTALL_MS);
+  afterAll(() => rmSync(project, { recursive: true, force: true }));
 
-  const taken: string[] = [];
-  const starts: Promise<void>[] = [];
-  const upgrade = async (): Promise<void> => {
-    for (;;) {
-      const { status, stdout, stderr } = await run('upgrade', 'plan', '--wait', '--next');
-      expect(status, stderr).toBe(0);
-      if (stdout === '') return;
-      const member = cluster.processes.find(({ name }) => `${name}\n` === stdout)!;
-      expect(old.delete(member), `${stdout} is named once`).toBe(true);
-      expect(cluster.processes.every(({ ready }) => ready)).toBe(true);
-      taken.push(member.name);
-      expect(await member.end()).toBe('');
-      // The plan is asked again at once: it is the one that has to wait.
-      starts.push(member.start());
-    }
-  };
-  const load = await underLoad(cluster, PARTITIONS, upgrade, { requestTimeoutMs: 60_000 });
-  await Promise.all(starts);
-  expect([...load.failures, ...load.readFailures]).toEqual([]);
-  expect(taken).toEqual(['n2', 'n3', 'n1', 'router']);
-  const after = await plan();
-  expect(after).toMatchObject({ state: 'complete', next: null, warnings: [] });
-  expect(after.steps.map(({ version }) => version)).toEqual(Array(4).fill(VERSION));
-  await expectEqualReplicas(cluster, PARTITIONS);
-}, 120_000);
+  it('upgrades a cluster under load by the plan alone, and no operation fails', async () => {
+    const { cluster, old, run } = await startReleased();
+    const plan = async () => JSON.parse((await run('upgrade', 'plan', '--wait', '--json')).stdout) as Plan;
+    const before = await plan();
+    expect(before).toMatchObject({ state: 'ready', warnings: [expect.stringContaining('the only router')] });
+    expect(before.steps.map(({ version }) => version)).toEqual(Array(4).fill(release.version));
+    const { routers } = JSON.parse((await run('status', '--json')).stdout) as ShownStatus;
+    const { address, pid } = cluster.router;
+    expect(routers).toMatchObject([
+      { id: 'router', address, pid, controller: true, store: 'embedded', protocol: release.protocol },
+    ]);
 
-it('says no while a node or the router is away, and with --wait what it waits for', async () => {
-  const { cluster, run } = await startReleased();
-  const n3 = cluster.node('n3');
-  await n3.kill('SIGKILL');
-  await cluster.whenServed(n3);
-  expect(await run('upgrade', 'plan')).toMatchObject({
-    status: 1,
-    stdout: expect.stringMatching(/Restart nothing yet:\n {2}- n3 is down.*\n {2}- without n2, .* no quorum/),
-  });
-  expect(await run('upgrade', 'check', 'n1', '--wait-timeout', '2000')).toMatchObject({
-    status: 1,
-    stdout: expect.stringContaining('Do not stop n1 yet'),
-    stderr: expect.stringMatching(/^waiting: n3 is down/),
-  });
-  expect((await run('upgrade', 'check', 'n3')).status).toBe(0);
-  expect((await run('upgrade', 'check', 'n9')).status).toBe(4);
+    const taken: string[] = [];
+    const starts: Promise<void>[] = [];
+    const upgrade = async (): Promise<void> => {
+      for (;;) {
+        const { status, stdout, stderr } = await run('upgrade', 'plan', '--wait', '--next');
+        expect(status, stderr).toBe(0);
+        if (stdout === '') return;
+        const member = cluster.processes.find(({ name }) => `${name}\n` === stdout)!;
+        expect(old.delete(member), `${stdout} is named once`).toBe(true);
+        expect(cluster.processes.every(({ ready }) => ready)).toBe(true);
+        taken.push(member.name);
+        expect(await member.end()).toBe('');
+        // The plan is asked again at once: it is the one that has to wait.
+        starts.push(member.start());
+      }
+    };
+    const load = await underLoad(cluster, PARTITIONS, upgrade, { requestTimeoutMs: 60_000 });
+    await Promise.all(starts);
+    expect([...load.failures, ...load.readFailures]).toEqual([]);
+    expect(taken).toEqual(['n2', 'n3', 'n1', 'router']);
+    const after = await plan();
+    expect(after).toMatchObject({ state: 'complete', next: null, warnings: [] });
+    expect(after.steps.map(({ version }) => version)).toEqual(Array(4).fill(VERSION));
+    expect(JSON.parse((await run('status', '--json')).stdout)).toMatchObject({ protocolGate: PROTOCOL_MAX });
+    await expectEqualReplicas(cluster, PARTITIONS);
+  }, 120_000);
 
-  await cluster.router.kill('SIGKILL');
-  const waiting = run('upgrade', 'check', 'n1', '--wait');
-  expect(await run('upgrade', 'plan')).toMatchObject({ status: 4, stdout: '' });
-  await cluster.start();
-  expect(await waiting).toMatchObject({ status: 0, stdout: 'n1 may be stopped now.\n' });
-}, 120_000);
+  it('says no while a node or the router is away, and with --wait what it waits for', async () => {
+    const { cluster, run } = await startReleased();
+    const n3 = cluster.node('n3');
+    await n3.kill('SIGKILL');
+    await cluster.whenServed(n3);
+    expect(await run('upgrade', 'plan')).toMatchObject({
+      status: 1,
+      stdout: expect.stringMatching(
+        /Restart nothing yet:\n {2}- n3 is down.*\n {2}- without n2, .* no quorum/,
+      ),
+    });
+    expect(await run('upgrade', 'check', 'n1', '--wait-timeout', '2000')).toMatchObject({
+      status: 1,
+      stdout: expect.stringContaining('Do not stop n1 yet'),
+      stderr: expect.stringMatching(/^waiting: n3 is down/),
+    });
+    expect((await run('upgrade', 'check', 'n3')).status).toBe(0);
+    expect((await run('upgrade', 'check', 'n9')).status).toBe(4);
+
+    await cluster.router.kill('SIGKILL');
+    const waiting = run('upgrade', 'check', 'n1', '--wait');
+    expect(await run('upgrade', 'plan')).toMatchObject({ status: 4, stdout: '' });
+    await cluster.start();
+    expect(await waiting).toMatchObject({ status: 0, stdout: 'n1 may be stopped now.\n' });
+  }, 120_000);
+});

@@ -1,0 +1,217 @@
+/**
+ * The protocol gate with real processes of the last build before it: an upgrade under writes with times to live, an old node behind the
+ * raised gate, and the steps of docs/UPGRADES.md for going back. Scrubs must agree at every stage.
+ */
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import type { ShownScrubs } from '../../src/cli/admin/scrub.ts';
+import type { ShownStatus } from '../../src/cli/admin/status.ts';
+import { figuresIn } from '../../src/cli/shared/connection.ts';
+import { connect, type RingkeepClient } from '../../src/client/index.ts';
+import { EXPIRY_PROTOCOL, UNGATED_PROTOCOL } from '../../src/common/limits.ts';
+import { makeHello } from '../../src/wire/protocol/handshake.ts';
+import { runCommand } from '../support/command.ts';
+import {
+  type ClusterProcess,
+  eventually,
+  type ProcessCluster,
+  prepareCluster,
+} from '../support/processes.ts';
+import { BEFORE_GATE } from '../support/releases.ts';
+import { INSTALL_MS, makeProject } from '../support/user-project.ts';
+
+const PARTITIONS = 3;
+const TIMEOUT_MS = 400_000;
+const HOUR_MS = 3_600_000;
+const FILL_BYTES = 2 * 1024 * 1024;
+const HELD = ['--protocol-max', `${UNGATED_PROTOCOL}`];
+const SHORT_LOG = ['--wal-retention-bytes', '--wal-segment-bytes', '--checkpoint-bytes'].flatMap((flag) => [
+  flag,
+  '65536',
+]);
+
+let project: string;
+beforeAll(async () => {
+  project = await makeProject(BEFORE_GATE.packed);
+}, INSTALL_MS);
+afterAll(() => rmSync(project, { recursive: true, force: true }));
+
+/** Writes FILL_BYTES to the log of every node. */
+async function fill(client: RingkeepClient): Promise<void> {
+  const value = 'x'.repeat(FILL_BYTES / 64);
+  for (let at = 0; at < 64; at++) await client.put(`filler:${at}`, value, { ack: 'all' });
+}
+
+async function walBytesOf({ connector }: ProcessCluster, { address }: ClusterProcess): Promise<number> {
+  const status = await connector.adminStatus(address, makeHello({ role: 'client' }), 30_000);
+  return figuresIn<{ walBytes: number }>(status).walBytes!;
+}
+
+/** How a process runs: as the old build, or as the present one with these flags. */
+type Build = 'old' | readonly string[];
+
+/** A cluster whose processes change their builds. */
+class MixedCluster {
+  readonly cluster: ProcessCluster;
+  readonly #builds = new Map<ClusterProcess, Build>();
+  #client: RingkeepClient | null = null;
+  #rounds = 0;
+
+  constructor(cluster: ProcessCluster, first: Build) {
+    this.cluster = cluster;
+    const program = join(project, 'node_modules/ringkeep/bin/ringkeep.js');
+    for (const member of cluster.processes)
+      member.surround((launch) => {
+        const build = this.#builds.get(member) ?? first;
+        return {
+          ...launch,
+          args: build === 'old' ? launch.args.with(0, program) : [...launch.args, ...build],
+        };
+      });
+    onTestFinished(() => this.#client?.destroy());
+  }
+
+  static async start(build: Build): Promise<MixedCluster> {
+    const mixed = new MixedCluster(await prepareCluster({ partitions: PARTITIONS }), build);
+    await mixed.cluster.start();
+    await mixed.cluster.whenHealthy();
+    return mixed;
+  }
+
+  get client(): RingkeepClient {
+    this.#client ??= connect(this.cluster.url, { requestTimeoutMs: 60_000 });
+    return this.#client;
+  }
+
+  async restart(member: ClusterProcess, build: Build): Promise<void> {
+    await member.end();
+    this.#builds.set(member, build);
+    await member.start();
+  }
+
+  async change(member: ClusterProcess, build: Build): Promise<void> {
+    await this.restart(member, build);
+    await this.cluster.whenHealthy();
+  }
+
+  async gate(): Promise<number | null> {
+    const { stdout } = await runCommand(['status', '--json', '--url', this.cluster.url]);
+    return (JSON.parse(stdout) as ShownStatus).protocolGate;
+  }
+
+  async whenGate(wanted: number): Promise<void> {
+    await eventually(`the gate at ${wanted}`, async (missing) => {
+      const gate = await this.gate();
+      return gate === wanted ? true : missing(`${gate}`);
+    });
+  }
+
+  /** Makes writes whose results and rows depend on the kind of entry: renewals, and writes of keys that have just expired. */
+  async write(): Promise<void> {
+    const { client } = this;
+    const round = this.#rounds++;
+    const lanes = Array.from({ length: 12 }, async (_, lane) => {
+      for (let turn = 0; turn < 3; turn++) {
+        await client.put(`session:${lane}`, turn, { ttlMs: HOUR_MS });
+        await client.expire(`session:${lane}`, 2 * HOUR_MS);
+        await client.put(`lease:${lane}`, turn, { ttlMs: 1 });
+        await client.put(`lease:${lane}`, 'taken', { ifAbsent: true, ttlMs: HOUR_MS });
+        await client.increment(`rate:${lane}`, 1, { ttlMs: 2, idempotencyKey: `${round}.${turn}` });
+      }
+    });
+    await Promise.all(lanes);
+  }
+
+  /** Writes, and expects a scrub to find the replicas of every partition equal. */
+  async expectAgreement(): Promise<void> {
+    await this.write();
+    const { stdout } = await runCommand(['scrub', '--json', '--url', this.cluster.url]);
+    expect((JSON.parse(stdout) as ShownScrubs).counts).toMatchObject({ agreed: PARTITIONS });
+    for (const node of this.cluster.nodes)
+      for (const event of ['scrub_differs', 'replica_damaged', 'node_failed'])
+        expect(await node.logged(event), `${node.name} ${event}`).toEqual([]);
+  }
+
+  /** Expects that `expire` revives none of many values whose time has just come. */
+  async expectExpiredAbsent(): Promise<void> {
+    for (let turn = 0; turn < 20; turn++) {
+      await this.client.put(`code:${turn}`, turn, { ttlMs: 1 });
+      const writtenAt = Date.now();
+      await eventually('the expiry time', async (missing) =>
+        Date.now() > writtenAt + 1 ? true : missing('not yet'),
+      );
+      expect(await this.client.expire(`code:${turn}`, HOUR_MS)).toMatchObject({ applied: false });
+    }
+  }
+}
+
+it('keeps replicas equal through an upgrade, and raises the gate after the last process', {
+  timeout: TIMEOUT_MS,
+}, async () => {
+  const mixed = await MixedCluster.start('old');
+  const { cluster } = mixed;
+  await mixed.write();
+  await mixed.change(cluster.node('n1'), []);
+  await mixed.expectAgreement();
+  // The router before the last nodes, so that it is the nodes that hold the gate down.
+  for (const member of [cluster.router, cluster.node('n2')]) {
+    await mixed.change(member, []);
+    await mixed.expectAgreement();
+    expect(await mixed.gate()).toBe(UNGATED_PROTOCOL);
+  }
+  await Promise.all([mixed.change(cluster.node('n3'), []), mixed.write()]);
+  await mixed.whenGate(EXPIRY_PROTOCOL);
+  await mixed.expectAgreement();
+  await mixed.expectExpiredAbsent();
+
+  // Both kinds of entries are in the logs that the nodes recover from.
+  await Promise.all(cluster.processes.map((member) => member.kill('SIGKILL')));
+  await cluster.start();
+  await mixed.expectExpiredAbsent();
+  await cluster.whenHealthy();
+  await mixed.expectAgreement();
+});
+
+it('refuses an old node while the gate is raised, and serves without it', {
+  timeout: TIMEOUT_MS,
+}, async () => {
+  const mixed = await MixedCluster.start([]);
+  const { cluster } = mixed;
+  expect(await mixed.gate()).toBe(EXPIRY_PROTOCOL);
+  const n3 = cluster.node('n3');
+  await mixed.restart(n3, 'old');
+  await eventually('the refusal', async (missing) =>
+    (await cluster.router.logged('node_below_protocol_gate')).length > 0 ? true : missing('none yet'),
+  );
+  await mixed.write();
+  await mixed.expectExpiredAbsent();
+  await mixed.change(n3, []);
+  await mixed.expectAgreement();
+});
+
+it('goes back to the old build by the documented steps, and forward again', {
+  timeout: TIMEOUT_MS,
+}, async () => {
+  const mixed = await MixedCluster.start([]);
+  const { cluster, client } = mixed;
+  await mixed.write();
+
+  await mixed.change(cluster.router, HELD);
+  await mixed.whenGate(UNGATED_PROTOCOL);
+  for (const node of cluster.nodes) await mixed.change(node, SHORT_LOG);
+  await eventually('logs of less than what was written since', async (missing) => {
+    await fill(client);
+    const sizes = await Promise.all(cluster.nodes.map((node) => walBytesOf(cluster, node)));
+    return Math.max(...sizes) < FILL_BYTES / 2 ? true : missing(`${sizes}`);
+  });
+  for (const member of [cluster.router, ...cluster.nodes]) await mixed.change(member, 'old');
+  await mixed.expectAgreement();
+  expect(await client.get('session:0')).toBe(2);
+
+  await mixed.change(cluster.router, []);
+  expect(await mixed.gate()).toBe(UNGATED_PROTOCOL);
+  for (const node of cluster.nodes) await mixed.change(node, []);
+  await mixed.whenGate(EXPIRY_PROTOCOL);
+  await mixed.expectAgreement();
+});

@@ -1,0 +1,24 @@
+/** The released builds that are kept packed in test/golden, for tests that run them beside the present one. */
+import { join } from 'node:path';
+import { ROOT } from './user-project.ts';
+
+/** One released build. */
+export interface Release {
+  readonly commit: string;
+  /** The package version that its processes report; null: they report none. */
+  readonly version: string | null;
+  /** The highest protocol version that it speaks. */
+  readonly protocol: number;
+  /** Path of its package. */
+  readonly packed: string;
+}
+
+function release(commit: string, version: string | null, protocol: number): Release {
+  return { commit, version, protocol, packed: join(ROOT, `test/golden/ringkeep-${commit}.tgz`) };
+}
+
+/** The last release without the protocol gate. */
+export const BEFORE_GATE = release('151c5b3', '0.1.0', 5);
+
+/** All of them, the oldest first. */
+export const RELEASES: readonly Release[] = [release('642f510', null, 4), BEFORE_GATE];
