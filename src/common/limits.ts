@@ -76,7 +76,7 @@ export const LEASE_TTL_MS_MAX = 300_000;
  * Keys that one log entry expires, and bytes of their rows. Their values are read before the entry is decided, so more of them would
  * hold up the writes behind it. A round of expiry is one such entry, unless writes add expiry times faster than that.
  */
-export const EXPIRY_KEYS_MAX = 512;
+export const EXPIRY_KEYS_MAX = 256;
 export const EXPIRY_BYTES_MAX = 64 * 1024;
 /** Bytes of the expiry rows that one round reads at most, however fast writes add them: a quarter of what a node may have unapplied. */
 export const EXPIRY_ROUND_BYTES_MAX = 8 * 1024 * 1024;

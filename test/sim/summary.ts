@@ -111,7 +111,6 @@ export const PATHS: readonly string[] = [
   ...['put', 'delete', 'increment', 'touch', 'batch', 'once', 'expireKeys', 'salt', 'fold'].map(
     (command) => `watch told ${command}`,
   ),
-  'watch told an expiry by a failed condition',
   'write met an expired key: applied',
   'write met an expired key: condition',
   'write without the gate after it was raised',
