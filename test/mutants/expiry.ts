@@ -10,6 +10,12 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
     test: 'takes the key if it asks for an absent one',
   },
   {
+    name: 'rounds of expiry do not grow with the writes',
+    breaks: ['G9'],
+    edits: [{ in: 'Expiry.startRound', variable: 'growth', to: '0' }],
+    test: 'keeps up with writes that add more expiry times in a round than one entry removes',
+  },
+  {
     name: 'a quorum read does not wait for a check that may remove its key',
     breaks: ['G2', 10],
     edits: [{ in: 'changeableKeys', returns: 'touchedKeys(command)' }],
