@@ -77,7 +77,7 @@ async function expectBothServed(url: string, keyspace: string): Promise<void> {
   for (const printed of await command('status', '--json')) expect(JSON.parse(printed).nodes).toHaveLength(3);
 }
 
-describe.each(RELEASES)('beside $commit', ({ packed, protocol }) => {
+describe.each(RELEASES)('beside $commit', ({ commit, packed, protocol }) => {
   beforeAll(async () => {
     project = await makeProject(packed);
     released = join(project, 'node_modules/ringkeep');
@@ -155,13 +155,11 @@ describe.each(RELEASES)('beside $commit', ({ packed, protocol }) => {
     expect(await both.end('SIGTERM')).toBe(0);
 
     const secure = await startUp([...where, '--secure']);
-    const refused = runIn(released, process.execPath, [
-      'bin/ringkeep.js',
-      'get',
-      'k1',
-      '--url',
-      plainUrl(secure),
-    ]);
+    // A command that knows TLS signs in to a cluster of `up` by itself, so of such a build the SDK is asked.
+    const refused =
+      commit === '642f510'
+        ? runIn(released, process.execPath, ['bin/ringkeep.js', 'get', 'k1', '--url', plainUrl(secure)])
+        : burst(released, plainUrl(secure), 'routed', 'kept', 'read');
     await expect(refused).rejects.toThrow(/speaks TLS/);
     const signedIn = [
       '--env-file',
