@@ -100,6 +100,7 @@ describe('showStatus', () => {
       waitingFor: '',
       nodes: [],
       partitions: [],
+      protocolGate: null,
     };
     expect(empty).toEqual({
       ...nothing,
