@@ -8,7 +8,7 @@ process.env.RINGKEEP_CONFIG = join(tmpdir(), `ringkeep-tests-${process.pid}`, 'c
 
 const WITHOUT_PROCESSES = [
   '{src,lab,bench}/**/*.test.ts',
-  'test/{sim,contract,store,fuzz,deploy}/**/*.test.ts',
+  'test/{all,sim,contract,store,fuzz,deploy}/**/*.test.ts',
   'test/mutants/list.test.ts',
 ];
 /** Of these, the ones that try every bit, step or seed. */
