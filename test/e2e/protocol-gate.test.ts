@@ -215,3 +215,18 @@ it('goes back to the old build by the documented steps, and forward again', {
   await mixed.whenGate(EXPIRY_PROTOCOL);
   await mixed.expectAgreement();
 });
+
+// Known defect: the old build marks every replica as damaged, and the present one keeps these marks.
+it.fails('serves again after the old build was started on all nodes without the steps', {
+  timeout: TIMEOUT_MS,
+}, async () => {
+  const mixed = await MixedCluster.start([]);
+  const { cluster } = mixed;
+  await mixed.client.put('key', 'value', { ifAbsent: true, ack: 'all' });
+  await Promise.all(cluster.processes.map((member) => member.end()));
+  // An old build that refuses the directory would be right, too.
+  await Promise.allSettled(cluster.processes.map((member) => mixed.restart(member, 'old')));
+  await Promise.all(cluster.processes.map((member) => member.end()));
+  await Promise.all(cluster.processes.map((member) => mixed.restart(member, [])));
+  expect(await mixed.client.get('key', { timeoutMs: 30_000 })).toBe('value');
+});

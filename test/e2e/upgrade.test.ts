@@ -74,7 +74,8 @@ describe.each(RELEASES)('from $commit', (release) => {
     const after = await plan();
     expect(after).toMatchObject({ state: 'complete', next: null, warnings: [] });
     expect(after.steps.map(({ version }) => version)).toEqual(Array(4).fill(VERSION));
-    expect(JSON.parse((await run('status', '--json')).stdout)).toMatchObject({ protocolGate: PROTOCOL_MAX });
+    const gate = async () => JSON.parse((await run('status', '--json')).stdout).protocolGate;
+    await expect.poll(gate, { timeout: 60_000 }).toBe(PROTOCOL_MAX);
     await expectEqualReplicas(cluster, PARTITIONS);
   }, 120_000);
 

@@ -1,11 +1,11 @@
 /** Expiry in a partition of three replicas: what writes see of an expired key, and how fast the leader removes due keys. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { type BenchNode, CoreBench } from '../../../../test/support/fixtures/core-bench.ts';
 import { toLatin1 } from '../../../common/bytes.ts';
 import { EXPIRY_KEYS_MAX, EXPIRY_PROTOCOL, UNGATED_PROTOCOL } from '../../../common/limits.ts';
 import type { BatchItem, Condition, Reply, Request } from '../../../wire/protocol/messages.ts';
 import { decodeEntry } from '../state/entry.ts';
-import { splitUserKey, TABLE_EXPIRIES, TABLE_VALUES } from '../state/layout.ts';
+import { expiryRow, splitUserKey, TABLE_EXPIRIES, TABLE_VALUES } from '../state/layout.ts';
 
 const TTL_MS = 300;
 const KEY = Buffer.from('{t}k');
@@ -110,6 +110,23 @@ function expired(gate?: number, fields: Partial<Request> = { put: value(TTL_MS) 
   bench.leap(TTL_MS - 200);
   return { bench, version };
 }
+
+it('does not search the distant future in a round that found due keys, and still expires what lies there', () => {
+  const bench = new Bench();
+  bench.ask({ key: OTHER, put: value(20_000) });
+  bench.ask({ put: value(TTL_MS) });
+  const { replica } = bench.node('a');
+  const readPage = vi.spyOn(replica, 'readPage');
+  const distant = replica.machine.keyOf(
+    TABLE_EXPIRIES,
+    expiryRow(bench.node('a').core.wall + 10_000, Buffer.alloc(0)),
+  );
+  bench.advance(2 * TTL_MS);
+  expect(bench.expiries()).toEqual([['{t}k']]);
+  expect(readPage.mock.calls.filter(([{ to }]) => Buffer.compare(to, distant) > 0)).toEqual([]);
+  bench.advance(20_000);
+  expect(bench.expiries()).toEqual([['{t}k'], ['{t}other']]);
+});
 
 describe('a write behind the expiry time of its key', () => {
   const ofVersion = (version: number): Condition => ({ kind: 'CONDITION_VERSION', version });

@@ -39,6 +39,13 @@ import type { Replica } from './replica.ts';
 /** How many of the rows that became due last a round takes ahead of a backlog. */
 const NEWEST = { rowsMax: EXPIRY_KEYS_MAX / 4, bytesMax: EXPIRY_BYTES_MAX / 4, reverse: true };
 
+/**
+ * How far a round looks for the next row, in ms. Renewals leave tombstones in the future, which an unbounded search would walk in
+ * every round. While nothing is due the distance doubles, and beyond the maximum the search has no bound, so that the partition rests.
+ */
+const LOOK_AHEAD_MS_MIN = 4 * BEAT_MS;
+const LOOK_AHEAD_MS_MAX = 64 * BEAT_MS;
+
 /** Returns the position before all rows of a time. */
 function startOf(expiresAt: number): DueKey {
   return { expiresAt, key: NO_BYTES };
@@ -68,6 +75,8 @@ export class Expiry {
   readonly #leader: Leader;
   /** Where the next round starts reading. Starting at the table's beginning would walk over the tombstones of all removed rows. */
   #next = startOf(0);
+  /** How far the last round has looked for the next row, in ms. */
+  #aheadMs = Number.POSITIVE_INFINITY;
   /** The last round has left due rows behind. */
   #hasBacklog = false;
   /** Rows that were due before this log time have had their chance to go ahead of the backlog. */
@@ -139,14 +148,21 @@ export class Expiry {
     });
   }
 
-  /** The round has read all due rows: looks up when the next one is due. */
+  /** The round has read all due rows: proposes them, and looks up when the next one is due. */
   #findNext(due: readonly DueKey[], notDue: DueKey): void {
-    const { to } = storeRange(this.#machine.partition, this.#machine.generation, TABLE_EXPIRIES);
+    this.#next = notDue;
+    this.#hasBacklog = false;
+    this.#readAt = this.#host.now + EXPIRY_INTERVAL_MS;
+    this.#propose(due, []);
+    // A row that has to wait has moved the position back.
+    if (this.#next !== notDue) return;
+    const aheadMs = due.length > 0 ? LOOK_AHEAD_MS_MIN : 2 * this.#aheadMs;
+    this.#aheadMs = aheadMs > LOOK_AHEAD_MS_MAX ? Number.POSITIVE_INFINITY : aheadMs;
+    const horizon = startOf(notDue.expiresAt + this.#aheadMs);
+    const table = storeRange(this.#machine.partition, this.#machine.generation, TABLE_EXPIRIES);
+    const to = Number.isFinite(horizon.expiresAt) ? this.#keyOf(horizon) : table.to;
     this.#read({ from: this.#keyOf(notDue), to, rowsMax: 1, bytesMax: 1 }, ([first]) => {
-      this.#next = startOf(first?.expiresAt ?? Number.POSITIVE_INFINITY);
-      this.#hasBacklog = false;
-      this.#readAt = this.#host.now + EXPIRY_INTERVAL_MS;
-      this.#propose(due, []);
+      this.#next = first === undefined ? horizon : startOf(first.expiresAt);
     });
   }
 
