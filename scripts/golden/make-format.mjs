@@ -6,7 +6,7 @@
  *     npm run build && node scripts/golden/make-format.mjs
  *
  * Run it once for each number of the data format (FORMAT_VERSION in src/node/meta/format.ts), when that has been raised, and commit what it
- * writes; the directories of earlier numbers stay as they are, and it refuses to replace one. It speaks the lowest protocol version of
+ * writes; the directories of earlier numbers stay as they are, and it refuses to replace one. It speaks the highest protocol version of
  * the build. Every file is compressed by itself; locks, LevelDB's messages for people, and the space that the log keeps in reserve, 40 MiB
  * of zeroes that are made again, are left out.
  *
@@ -15,7 +15,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect } from '../../dist/client/index.js';
-import { PROTOCOL_MIN, TTL_MS_MAX } from '../../dist/common/limits.js';
+import { PROTOCOL_MAX, TTL_MS_MAX } from '../../dist/common/limits.js';
 import { FORMAT_VERSION } from '../../dist/node/meta/format.js';
 import { GoldenCluster, ROOT } from './cluster.mjs';
 
@@ -171,7 +171,7 @@ async function putTail(db) {
 
 const cluster = new GoldenCluster(`format-${FORMAT_VERSION}`, {
   checkout: ROOT,
-  protocol: PROTOCOL_MIN,
+  protocol: PROTOCOL_MAX,
   partitions: 4,
   nodeFlags: SMALL,
 });

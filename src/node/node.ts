@@ -471,13 +471,13 @@ class NodeShell {
     return clusterId === '' || welcome.clusterId === '' || clusterId === welcome.clusterId;
   }
 
-  /** Keeps the list of runs short. It can wait for room; a failed fsync cannot be got over. */
-  #noteAdmission(): void {
+  /** Makes a change of FORMAT that can wait for disk space, and logs `event` if it has to. A failed fsync ends the node. */
+  #changeFormat(event: string, change: () => void): void {
     try {
-      this.#format.admit();
+      change();
     } catch (error) {
       if (!(error instanceof DiskError) || error.code !== 'ENOSPC') return this.#runner.fail(error);
-      this.log.warn('admission_not_noted', { error });
+      this.log.warn(event, { error });
     }
   }
 
@@ -515,7 +515,10 @@ class NodeShell {
         return;
       }
     }
-    if (topology !== null && this.#runner.core.isAdmittedBy(topology)) this.#noteAdmission();
+    if (topology !== null && this.#runner.core.isAdmittedBy(topology))
+      this.#changeFormat('admission_not_noted', () => this.#format.admit());
+    if (Math.min(topology?.protocolGate ?? 0, this.#protocolMax) > limits.UNGATED_PROTOCOL)
+      this.#changeFormat('format_not_raised', () => this.#format.raiseFormat());
     this.#runner.run((core) => {
       if (topology !== null) core.topologyPushed(topology);
       for (const seal of message.seals) core.seal(seal);

@@ -123,7 +123,7 @@ it('a directory of another version, node or cluster is left alone, and says so',
   expect(await nodeEnd('n3', third!.data, router.address)).toBe('DIRECTORY_IN_USE');
   await third!.kill('SIGKILL');
   expect(await nodeEnd('n9', third!.data, router.address)).toBe('WRONG_NODE');
-  await rewriteFormat(third!.data, { format: 2 });
+  await rewriteFormat(third!.data, { format: 3 });
   expect(await nodeEnd('n3', third!.data, router.address)).toBe('FORMAT_TOO_NEW');
   for (const name of ['FORMAT', 'FORMAT.copy']) await writeFile(join(third!.data, name), 'not a format\n');
   expect(await nodeEnd('n3', third!.data, router.address)).toBe('DAMAGED');

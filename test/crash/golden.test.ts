@@ -121,7 +121,7 @@ function segment(record: Record<string, unknown>): number {
   return Number(record.segment);
 }
 
-it.each(GOLDEN)(
+it.each(GOLDEN.filter(({ protocol }) => protocol < PROTOCOL_MAX))(
   'format $format is upgraded process after process, without an error under load',
   { timeout: TIMEOUT_MS },
   async (golden) => {

@@ -180,6 +180,8 @@ it('refuses an old node while the gate is raised, and serves without it', {
   const { cluster } = mixed;
   expect(await mixed.gate()).toBe(EXPIRY_PROTOCOL);
   const n3 = cluster.node('n3');
+  await expect(mixed.restart(n3, 'old')).rejects.toThrow('ended before it was ready');
+  await n3.wipe();
   await mixed.restart(n3, 'old');
   await eventually('the refusal', async (missing) =>
     (await cluster.router.logged('node_below_protocol_gate')).length > 0 ? true : missing('none yet'),
@@ -199,7 +201,7 @@ it('goes back to the old build by the documented steps, and forward again', {
 
   await mixed.change(cluster.router, HELD);
   await mixed.whenGate(UNGATED_PROTOCOL);
-  for (const node of cluster.nodes) await mixed.change(node, SHORT_LOG);
+  for (const node of cluster.nodes) await mixed.change(node, [...HELD, ...SHORT_LOG]);
   await eventually('logs of less than what was written since', async (missing) => {
     await fill(client);
     const sizes = await Promise.all(cluster.nodes.map((node) => walBytesOf(cluster, node)));
@@ -216,17 +218,20 @@ it('goes back to the old build by the documented steps, and forward again', {
   await mixed.expectAgreement();
 });
 
-// Known defect: the old build marks every replica as damaged, and the present one keeps these marks.
-it.fails('serves again after the old build was started on all nodes without the steps', {
+it('serves again after the old build was tried on all nodes without the steps', {
   timeout: TIMEOUT_MS,
 }, async () => {
   const mixed = await MixedCluster.start([]);
   const { cluster } = mixed;
   await mixed.client.put('key', 'value', { ifAbsent: true, ack: 'all' });
   await Promise.all(cluster.processes.map((member) => member.end()));
-  // An old build that refuses the directory would be right, too.
-  await Promise.allSettled(cluster.processes.map((member) => mixed.restart(member, 'old')));
-  await Promise.all(cluster.processes.map((member) => member.end()));
+  await mixed.restart(cluster.router, 'old');
+  for (const node of cluster.nodes) {
+    await expect(mixed.restart(node, 'old')).rejects.toThrow('ended before it was ready');
+    expect(await node.logTail()).toContain('data format 2, this build knows up to 1');
+  }
   await Promise.all(cluster.processes.map((member) => mixed.restart(member, [])));
-  expect(await mixed.client.get('key', { timeoutMs: 30_000 })).toBe('value');
+  expect(await mixed.client.get('key')).toBe('value');
+  await cluster.whenHealthy();
+  await mixed.expectAgreement();
 });

@@ -125,6 +125,10 @@ describe.each(RELEASES)('beside $commit', ({ commit, packed, protocol }) => {
       member.surround((launch) =>
         isBack ? { ...launch, args: launch.args.with(0, join(released, 'bin/ringkeep.js')) } : launch,
       );
+    // This holds the protocol gate down. Going back from a raised gate is in protocol-gate.test.ts.
+    cluster.router.surround((launch) =>
+      isBack ? launch : { ...launch, args: [...launch.args, '--protocol-max', `${RUN_PROTOCOL}`] },
+    );
     await cluster.start();
     await cluster.whenHealthy();
     expect(await burst(ROOT, cluster.url, 'routed', 'runs', 'write')).toBe('true\n');

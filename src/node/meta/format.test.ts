@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { SimDisk } from '../../../test/support/doubles/sim-disk.ts';
 import { Machine, meta } from '../../../test/support/fixtures/wal-machine.ts';
+import { crc32c } from '../../common/crc32c.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { createRandom } from '../../common/random.ts';
 import { mendFormat, openFormat } from './format.ts';
@@ -213,5 +214,17 @@ describe('FORMAT', () => {
   });
 });
 
-const NEWER = '{"format":2,"shape":"unknown"}';
-const NEWER_SUM = '7f854c41';
+test('keeps a raised format until a start lowers it', () => {
+  const data = disk();
+  const stored = (): unknown =>
+    JSON.parse(Buffer.from(data.readSync('FORMAT')).toString().split('\n')[0]!).format;
+  openFormat(data, { nodeId: 'n1', newId }).raiseFormat();
+  const formats = [false, true, false].map((lowersFormat) => {
+    openFormat(data, { nodeId: 'n1', newId, lowersFormat });
+    return stored();
+  });
+  expect(formats).toEqual([2, 1, 1]);
+});
+
+const NEWER = '{"format":3,"shape":"unknown"}';
+const NEWER_SUM = crc32c(Buffer.from(NEWER)).toString(16).padStart(8, '0');

@@ -19,8 +19,13 @@ import { type Disk, DiskError } from '../../common/disk/disk.ts';
 import { LOCK_NAME } from '../../common/disk/node-disk.ts';
 import { assert, RingkeepError } from '../../common/errors.ts';
 
-/** Version of the data directory's layout that this build writes and reads. */
-export const FORMAT_VERSION = 1;
+/**
+ * The highest data format that this build reads. Format 2 has the layout of format 1, but its log may have entries of protocol 6.
+ * Earlier builds would mark such replicas as damaged for good, so the number makes them refuse the directory instead.
+ */
+export const FORMAT_VERSION = 2;
+/** The format of a directory whose node has not seen the protocol gate rise. */
+const UNGATED_FORMAT = 1;
 
 const FORMAT_NAME = 'FORMAT';
 const COPY_NAME = 'FORMAT.copy';
@@ -62,6 +67,8 @@ export interface Format {
    * one.
    */
   setClusterId(clusterId: string): void;
+  /** Raises the directory to `FORMAT_VERSION`, durably, unless it has that format already. */
+  raiseFormat(): void;
   /** Notes, durably, that this start was admitted. */
   admit(): void;
   /**
@@ -206,6 +213,8 @@ export function openFormat(
     readonly clusterId?: string;
     readonly newId: () => string;
     readonly withCopy?: boolean;
+    /** Lowers the directory to format 1, for a node that is on its way back to an earlier build. */
+    readonly lowersFormat?: boolean;
   },
 ): Format {
   const { nodeId, clusterId = '', newId } = options;
@@ -213,7 +222,7 @@ export function openFormat(
   const found = readFields(disk);
   requireOwn(disk, found, nodeId, clusterId);
   let fields: FormatFields = {
-    format: FORMAT_VERSION,
+    format: options.lowersFormat === true ? UNGATED_FORMAT : (found?.format ?? UNGATED_FORMAT),
     cluster: found?.cluster || clusterId,
     node: nodeId,
     incarnation: found?.incarnation ?? newId(),
@@ -245,6 +254,9 @@ export function openFormat(
         return;
       }
       save({ ...fields, cluster: wanted });
+    },
+    raiseFormat(): void {
+      if (fields.format < FORMAT_VERSION) save({ ...fields, format: FORMAT_VERSION });
     },
     admit(): void {
       if (fields.runs.length === 0) return;
