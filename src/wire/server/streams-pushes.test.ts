@@ -41,11 +41,13 @@ function topology(revision: number, full: boolean, reason = ''): Topology {
     run: 'r2',
     formerRuns: [{ incarnation: 'h', boot: 4, run: 'r1' }],
     membership: 'NODE_LEAVING' as const,
+    protocol: 6,
   };
   return {
     clusterId: 'cluster-1',
     revision,
     partitions: 48,
+    protocolGate: 6,
     replicationFactor: 3,
     acks: { cluster: 'ACK_LEADER', keyspaces: [{ keyspace: 'orders', ack: 'ACK_ALL' }] },
     moves: { bytesPerSecond: 2 ** 40, perNode: 3, lostAfterSeconds: 60, automatic: true, leaderZone: 'a' },
