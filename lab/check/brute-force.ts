@@ -93,7 +93,7 @@ function execute(event: HistoryEvent, at: Configuration): Configuration | null {
   if (event.op === 'increment') return executeIncrement(event, at, version);
   if (event.op === 'expire') {
     const ends = at.held !== null && (event.input === undefined || toJson(event.input) === at.held.text);
-    return ends ? written(at, null, null) : null;
+    return ends ? { held: null, versions: at.versions } : null;
   }
   let before = at;
   const { condition } = event;

@@ -108,7 +108,8 @@ export function step(state: State, action: Action): State | null {
       return held.content === null ? null : write(held, held.content, action.version);
     case 'expire':
       if (action.text !== null && faceOf(held.content) !== action.text) return null;
-      return write(held, null, null);
+      // It uses up no version: a write can find the key expired, and replace it, in a single log entry.
+      return { content: null, low: held.low, exact: false };
     case 'delete':
       return write(held, null, action.version);
   }

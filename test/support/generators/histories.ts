@@ -153,10 +153,7 @@ function writeTo(
     return { result: 'not_applied', code: 'NOT_A_COUNTER' };
   }
   if (op === 'expire') {
-    if (key.present && (input === undefined || key.value === input)) {
-      key.lastVersion++;
-      key.present = false;
-    }
+    if (key.present && (input === undefined || key.value === input)) key.present = false;
     return { result: 'ok' };
   }
   key.lastVersion++;
