@@ -200,23 +200,22 @@ function requireOwn(disk: Disk, found: FormatFields | null, nodeId: string, clus
   }
 }
 
+interface FormatOptions {
+  readonly nodeId: string;
+  readonly clusterId?: string;
+  readonly newId: () => string;
+  readonly withCopy?: boolean;
+  /** Lowers the directory to format 1, for a node that is on its way back to an earlier build. */
+  readonly lowersFormat?: boolean;
+}
+
 /**
  * Opens the directory at the root of `disk` for node `nodeId`, creating FORMAT if the directory is empty, and
  * counts the boot durably. `clusterId` empty or absent accepts any; `newId` makes the random ids of a new directory and of
  * this start. Throws RingkeepError WRONG_NODE (also for a directory with foreign files), WRONG_CLUSTER,
  * FORMAT_TOO_NEW, DAMAGED; DiskError when the disk refuses.
  */
-export function openFormat(
-  disk: Disk,
-  options: {
-    readonly nodeId: string;
-    readonly clusterId?: string;
-    readonly newId: () => string;
-    readonly withCopy?: boolean;
-    /** Lowers the directory to format 1, for a node that is on its way back to an earlier build. */
-    readonly lowersFormat?: boolean;
-  },
-): Format {
+export function openFormat(disk: Disk, options: FormatOptions): Format {
   const { nodeId, clusterId = '', newId } = options;
   assert(nodeId !== '', 'a node has an id');
   const found = readFields(disk);
