@@ -74,7 +74,7 @@ export const LEASE_TTL_MS_MIN = 1_000;
 export const LEASE_TTL_MS_MAX = 300_000;
 /**
  * Keys that one log entry expires, and bytes of their rows. Their values are read before the entry is decided, so more of them would
- * hold up the writes behind it. A round of expiry is one such entry, unless writes add expiry times faster than that.
+ * hold up the writes behind it. A round of expiry is one such entry, unless a backlog has built up.
  */
 export const EXPIRY_KEYS_MAX = 256;
 export const EXPIRY_BYTES_MAX = 64 * 1024;

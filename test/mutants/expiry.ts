@@ -16,6 +16,12 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
     test: 'keeps up with writes that add more expiry times in a round than one entry removes',
   },
   {
+    name: 'rounds of expiry do not grow during a backlog',
+    breaks: ['G9'],
+    edits: [{ in: 'RoundSize.next', returns: '1' }],
+    test: 'keeps up with keys that become due at that rate after their writes have stopped',
+  },
+  {
     name: 'a quorum read does not wait for a check that may remove its key',
     breaks: ['G2', 10],
     edits: [{ in: 'changeableKeys', returns: 'touchedKeys(command)' }],

@@ -45,8 +45,9 @@ const PAUSE_MS_MAX = 250;
 
 /** Half of it by chance, so that those who wait do not come together; shorter where the row's time is nearly over. */
 function pauseMs(looks: number, expiresAt: number | null): number {
-  const leftMs = expiresAt === null ? PAUSE_MS_MAX : Math.max(PAUSE_MS_MIN, expiresAt - Date.now());
-  return Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN * 2 ** looks, leftMs) * (0.5 + Math.random() / 2);
+  const leftMs = (expiresAt ?? 0) - Date.now();
+  const untilExpiryMs = leftMs > 0 ? Math.max(PAUSE_MS_MIN, leftMs) : PAUSE_MS_MAX;
+  return Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN * 2 ** looks, untilExpiryMs) * (0.5 + Math.random() / 2);
 }
 
 /** Returns how long a lease stays without being renewed, ms. */
@@ -72,8 +73,7 @@ export async function acquire<F extends Fence | null>(
   const ttlMs = checkLeaseTtl(options.ttlMs);
   const claim = claimFor(ttlMs);
   const clock = context.clock();
-  const waits = call !== 'tryLock';
-  for (let over: number | null = 0; over !== null; over = await whenFree(claim, deadline, waits)) {
+  for await (const over of attempts(claim, deadline, call !== 'tryLock')) {
     const takenAt = clock.now();
     const { applied, version } = await take(claim, over, deadline);
     if (!applied) continue;
@@ -96,14 +96,23 @@ async function take(claim: Claim, over: number, deadline: CallDeadline): Promise
   }
 }
 
-/** Resolves with what `take` may write over: the version of a row that is nobody's, or 0 for none; null: somebody has it. */
-async function whenFree(claim: Claim, deadline: CallDeadline, waits: boolean): Promise<number | null> {
-  for (let looks = 0; ; looks += 1) {
+/**
+ * Yields whenever `take` is worth trying, with the version that it may overwrite (0: none). Ends if the claim is held and `waits` is
+ * false.
+ */
+async function* attempts(claim: Claim, deadline: CallDeadline, waits: boolean): AsyncGenerator<number> {
+  yield 0;
+  for (let looks = 0; ; ) {
     const entry = await claim.look(deadline.left);
-    if (entry === undefined) return 0;
-    if (claim.isNobodys(entry)) return entry.version;
-    if (!waits) return null;
-    if (await deadline.pause(pauseMs(looks, entry.expiresAt))) continue;
-    throw new RingkeepError('DEADLINE_EXCEEDED', claim.describe(entry), 'not_applied');
+    if (entry === undefined || claim.isNobodys(entry)) {
+      looks = 0;
+      yield entry?.version ?? 0;
+      continue;
+    }
+    if (!waits) return;
+    if (!(await deadline.pause(pauseMs(looks++, entry.expiresAt))))
+      throw new RingkeepError('DEADLINE_EXCEEDED', claim.describe(entry), 'not_applied');
+    // A read returns an expired row until the leader has removed it, but a write sees it as absent.
+    if (entry.expiresAt !== null && entry.expiresAt <= Date.now()) yield 0;
   }
 }

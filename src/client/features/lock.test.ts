@@ -117,6 +117,36 @@ describe('a lock', () => {
     expect(await db.getMany(ROWS)).toEqual([undefined, undefined]);
   });
 
+  it('is taken by a waiting call when it has expired, although reads still return it', async () => {
+    const { db, client, router, answer, model } = setUp();
+    const dead = client();
+    await dead.lock('report', { ttlMs: TTL_MS });
+    dead.destroy();
+    const takenAt = Date.now();
+    router.script = (request, session) => {
+      model.time = () => (request.operation === 'get' ? takenAt : Date.now());
+      answer(request, session);
+    };
+    await inTime(db.lock('report', { timeoutMs: 2 * TTL_MS }));
+    expect(Date.now() - takenAt).toBeLessThan(TTL_MS + 100);
+  });
+
+  it('is retried with growing pauses by a client whose clock is ahead', async () => {
+    const { db, client, router, answer, model } = setUp();
+    model.time = () => Date.now() - 3_600_000;
+    await client().lock('report', { ttlMs: 60_000 });
+    let writes = 0;
+    router.script = (request, session) => {
+      if (request.operation === 'batch') writes += 1;
+      answer(request, session);
+    };
+    expect(await inTime(endOf(db.lock('report', { timeoutMs: 2_000 })))).toBe(
+      'DEADLINE_EXCEEDED not_applied',
+    );
+    // Five growing pauses, then at least 125 ms each.
+    expect(writes).toBeLessThanOrEqual(1 + 5 + 16);
+  });
+
   it('removes that row also when it is given back too late, but never those of another holder', async () => {
     const { db, client, router, answer } = setUp();
     const late = await db.lock('report', { ttlMs: TTL_MS });

@@ -201,6 +201,16 @@ describe('salting a counter', () => {
     expect(bench.salt()).toBe('INVALID_ARGUMENT not_applied');
   });
 
+  it('starts at 0 where the key has expired and is not removed yet', () => {
+    const bench = new CounterBench();
+    // The first expiry defers the next search for due keys.
+    bench.ask('a', { operation: 'increment', increment: { delta: 1, ttlMs: 50 }, sequence: 30 }, OTHER);
+    bench.ask('a', { operation: 'increment', increment: { delta: 7, ttlMs: 90 }, sequence: 31 });
+    bench.advance(100);
+    expect(bench.salt()).toBe('1 2');
+    expect(bench.read()).toBe('0');
+  });
+
   it('is refused where somebody speaks an earlier protocol', () => {
     for (const protocols of [{ b: 2, c: 2 }, { c: 2 }]) {
       const bench = new CounterBench(protocols);

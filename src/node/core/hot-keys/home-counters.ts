@@ -19,6 +19,7 @@ import {
   countOf,
   type Entry,
   incrementOf,
+  isExpired,
   isSubSet,
   type Machine,
   makeSetId,
@@ -241,6 +242,8 @@ export class HomeCounters {
     this.#machine.read(salted.key, isWanted, (error, stored) => {
       salted.isReading = false;
       if (error !== null || !isWanted() || salted.phase !== 'reading') return;
+      // Expiry is about to remove it. The key is read again when that entry is decided.
+      if (isExpired(stored?.expiresAt ?? 0, this.#leader.clock)) return;
       if (stored !== null && stored.kind !== 'counter')
         return this.#drop(salted, 'NOT_A_COUNTER', 'the key holds a value that is no counter');
       if (!canBeSalted(stored))

@@ -269,6 +269,18 @@ describe.each([UNGATED_PROTOCOL, EXPIRY_PROTOCOL])('the leader, with the protoco
     expect(expiry.latenessMs).toBeLessThan(200);
   });
 
+  it('keeps up with keys that become due at that rate after their writes have stopped', () => {
+    const bench = new Bench(gate);
+    bench.latencyMs = 20;
+    const { expiry } = bench.node('a').driver.leadership!;
+    for (let turn = 0; turn < 30; turn++) {
+      bench.sendMany(`${turn}-`, EXPIRY_KEYS_MAX, 700);
+      bench.advance(20);
+    }
+    bench.advance(680);
+    expect(expiry.latenessMs).toBeLessThan(200);
+  });
+
   it('finds a key that is due before all that it knows of', () => {
     const bench = new Bench(gate);
     bench.ask({ key: OTHER, put: value(60_000) });

@@ -4,6 +4,7 @@
  *
  * A round is small, so that many values that expire at once do not stall the partition. While a backlog remains:
  *   - the next round starts as soon as the last one is decided;
+ *   - it grows while the round trip of replication, not the number of rows, determines how long it takes (`RoundSize`);
  *   - it grows by twice the rows that writes have added meanwhile. Later writes wait behind it in the log, so they cannot outrun expiry;
  *   - it also takes the rows that became due last, so that a backlog of older rows, which may be superseded, does not delay them.
  * INVARIANT: at most one round of a leadership is undecided; what an entry names is due at its timestamp.
@@ -35,6 +36,7 @@ import {
 } from '../state/index.ts';
 import type { Leader } from './leader.ts';
 import type { Replica } from './replica.ts';
+import { RoundSize } from './round-size.ts';
 
 /** How many of the rows that became due last a round takes ahead of a backlog. */
 const NEWEST = { rowsMax: EXPIRY_KEYS_MAX / 4, bytesMax: EXPIRY_BYTES_MAX / 4, reverse: true };
@@ -79,6 +81,7 @@ export class Expiry {
   #aheadMs = Number.POSITIVE_INFINITY;
   /** The last round has left due rows behind. */
   #hasBacklog = false;
+  readonly #size = new RoundSize();
   /** Rows that were due before this log time have had their chance to go ahead of the backlog. */
   #newestFrom = 0;
   /** The last entry of the last round; 0: none. */
@@ -139,8 +142,9 @@ export class Expiry {
   #startRound(added: ExpirySummary): void {
     if (added.earliest <= this.#next.expiresAt) this.#next = startOf(added.earliest);
     const growth = this.#hasBacklog ? 2 : 0;
-    const rowsMax = EXPIRY_KEYS_MAX + growth * added.rows;
-    const bytesMax = Math.min(EXPIRY_BYTES_MAX + growth * added.bytes, EXPIRY_ROUND_BYTES_MAX);
+    const entries = this.#size.next(this.#host.now, this.#hasBacklog);
+    const rowsMax = entries * EXPIRY_KEYS_MAX + growth * added.rows;
+    const bytesMax = Math.min(entries * EXPIRY_BYTES_MAX + growth * added.bytes, EXPIRY_ROUND_BYTES_MAX);
     const notDue = startOf(this.#leader.clock + 1);
     this.#read({ from: this.#keyOf(this.#next), to: this.#keyOf(notDue), rowsMax, bytesMax }, (due, more) => {
       if (more) this.#addNewest(due, notDue);

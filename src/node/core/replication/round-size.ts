@@ -1,0 +1,33 @@
+/**
+ * Chooses how many log entries a round of expiry fills while it works through a backlog. Only one round is in flight, so rounds of a
+ * fixed size would remove a fixed number of keys per round trip, whereas pipelined writes can have added many more.
+ *
+ * The shortest round of the backlog stands for the round trip. The size doubles while rounds take little longer than that, and halves
+ * when they take much longer, so that a write waits behind a round for a few round trips at most.
+ */
+
+import { EXPIRY_BYTES_MAX, EXPIRY_ROUND_BYTES_MAX } from '../../../common/limits.ts';
+
+const ENTRIES_MAX = EXPIRY_ROUND_BYTES_MAX / EXPIRY_BYTES_MAX;
+/** Durations of a round, as multiples of the shortest one, up to which the size doubles and from which it halves. */
+const GROW_UP_TO = 1.5;
+const SHRINK_FROM = 3;
+
+/** Adapts the size of one partition's rounds of expiry to their duration. */
+export class RoundSize {
+  #entries = 1;
+  #startedAt = 0;
+  #shortestMs = Number.POSITIVE_INFINITY;
+
+  /** Returns the number of entries for the round that starts at `now` (ms). `hasBacklog`: the previous round left due rows behind. */
+  next(now: number, hasBacklog: boolean): number {
+    const tookMs = now - this.#startedAt;
+    this.#startedAt = now;
+    this.#shortestMs = hasBacklog ? Math.min(this.#shortestMs, tookMs) : Number.POSITIVE_INFINITY;
+    if (!hasBacklog) this.#entries = 1;
+    else if (tookMs <= GROW_UP_TO * this.#shortestMs)
+      this.#entries = Math.min(ENTRIES_MAX, 2 * this.#entries);
+    else if (tookMs >= SHRINK_FROM * this.#shortestMs) this.#entries = Math.max(1, this.#entries / 2);
+    return this.#entries;
+  }
+}
