@@ -189,7 +189,9 @@ describe('the order', () => {
     const routers = upgraded.routers.map((one) => ({ ...one, version: NEW }));
     const { state, warnings } = planUpgrade(down('n0')({ ...upgraded, nodes, routers }), TARGET);
     expect(state).toBe('complete');
-    expect(warnings).toContain('protocol 5 stays switched off until n0 is upgraded or forgotten');
+    expect(warnings).toContain(
+      'protocol 5 stays switched off until n0 is started with the new build, or forgotten',
+    );
   });
 
   it('leaves out a node that is away without replicas, and one that was forgotten', () => {

@@ -126,7 +126,8 @@ function gateWarnings({ topology }: Survey, steps: readonly Step[], target: Targ
   );
   const old = topology!.nodes.filter(({ id, protocol = 0 }) => away.has(id) && protocol < target.protocol);
   return old.map(
-    ({ id }) => `protocol ${target.protocol} stays switched off until ${id} is upgraded or forgotten`,
+    ({ id }) =>
+      `protocol ${target.protocol} stays switched off until ${id} is started with the new build, or forgotten`,
   );
 }
 
