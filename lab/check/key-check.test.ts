@@ -269,6 +269,14 @@ describe('checkKey', () => {
     expect(illegal!.order).not.toContain(illegal!.stuck);
   });
 
+  it('lets a write replace an expired value in the next version, but not in the same one or before its time', () => {
+    const first = { ...put('a', 1, [0, 1], { version: 5 }), ttlMs: 1 };
+    const resultOf = (call: number, version: number) =>
+      check([first, putIf('b', 2, { ifAbsent: true }, [call, call + 1], { version })]).result;
+    expect([resultOf(2_000, 6), resultOf(2_000, 7)]).toEqual(['ok', 'ok']);
+    expect([resultOf(2_000, 5), resultOf(500, 6)]).toEqual(['illegal', 'illegal']);
+  });
+
   it('names the write that was said not to be applied, and is read', () => {
     const { illegal } = check(ILLEGAL['a dirty read: a value whose put was told not_applied']![1]);
     expect(illegal!.events.map(({ client, op }) => `${client} ${op}`)).toEqual(['b put', 'c get']);
