@@ -45,6 +45,7 @@ import {
   coreOptions,
   DamageService,
   drain,
+  FormatKeeper,
   hotOf,
   keepOpen,
   NodeDirectory,
@@ -88,6 +89,7 @@ class NodeShell {
   /** Null where nobody can ask for them. */
   #metrics: NodeMetrics | null = null;
   #topologyFile!: TopologyFile;
+  #formatKeeper!: FormatKeeper;
   readonly #stopTimers: (() => void)[] = [];
   #draining = false;
   #stopping: Promise<void> | null = null;
@@ -191,6 +193,7 @@ class NodeShell {
     const outputs: RunnerOutputs = {
       sendController: (part) => this.#controllers?.send(part),
       topologyChanged: (change) => this.#topologyChanged(change),
+      beforeAppend: (record) => this.#formatKeeper.beforeAppend(record),
       event: (event) => {
         const { level, event: name, ...fields } = event;
         this.log[level](name, fields as Record<string, string | number>);
@@ -265,6 +268,8 @@ class NodeShell {
     });
     const { opened, store, topology } = this.#directory;
     const { wal, replicas, entries, lastLsn } = opened;
+    const isHeld = this.#protocolMax <= limits.UNGATED_PROTOCOL;
+    this.#formatKeeper = new FormatKeeper(this.#format, replicas, isHeld, this.log);
     runner.attachWal(wal);
     runner.run((core) => core.restore({ replicas, entries, store, lastLsn, topology }));
     if (topology !== null) this.#guard?.follow(topology.access);
@@ -471,13 +476,13 @@ class NodeShell {
     return clusterId === '' || welcome.clusterId === '' || clusterId === welcome.clusterId;
   }
 
-  /** Makes a change of FORMAT that can wait for disk space, and logs `event` if it has to. A failed fsync ends the node. */
-  #changeFormat(event: string, change: () => void): void {
+  /** Keeps the list of runs short. It can wait for disk space; a failed fsync ends the node. */
+  #noteAdmission(): void {
     try {
-      change();
+      this.#format.admit();
     } catch (error) {
       if (!(error instanceof DiskError) || error.code !== 'ENOSPC') return this.#runner.fail(error);
-      this.log.warn(event, { error });
+      this.log.warn('admission_not_noted', { error });
     }
   }
 
@@ -515,11 +520,9 @@ class NodeShell {
         return;
       }
     }
-    if (topology !== null && this.#runner.core.isAdmittedBy(topology))
-      this.#changeFormat('admission_not_noted', () => this.#format.admit());
-    if (Math.min(topology?.protocolGate ?? 0, this.#protocolMax) > limits.UNGATED_PROTOCOL)
-      this.#changeFormat('format_not_raised', () => this.#format.raiseFormat());
+    if (topology !== null && this.#runner.core.isAdmittedBy(topology)) this.#noteAdmission();
     this.#runner.run((core) => {
+      if ((topology?.protocolGate ?? 0) > limits.UNGATED_PROTOCOL) this.#formatKeeper.gateRaised();
       if (topology !== null) core.topologyPushed(topology);
       for (const seal of message.seals) core.seal(seal);
       for (const prepare of message.prepares) core.prepare(prepare);
@@ -545,6 +548,7 @@ class NodeShell {
     this.#runner.run((core) => {
       core.diskSpace(free);
       core.walSize(wal.bytes(), wal.writtenBytes(), (partition) => wal.firstIndex(partition));
+      this.#formatKeeper.check(wal, core);
     });
   }
 

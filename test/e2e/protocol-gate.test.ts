@@ -7,10 +7,8 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import type { ShownScrubs } from '../../src/cli/admin/scrub.ts';
 import type { ShownStatus } from '../../src/cli/admin/status.ts';
-import { figuresIn } from '../../src/cli/shared/connection.ts';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { EXPIRY_PROTOCOL, UNGATED_PROTOCOL } from '../../src/common/limits.ts';
-import { makeHello } from '../../src/wire/protocol/handshake.ts';
 import { runCommand } from '../support/command.ts';
 import {
   type ClusterProcess,
@@ -41,11 +39,6 @@ afterAll(() => rmSync(project, { recursive: true, force: true }));
 async function fill(client: RingkeepClient): Promise<void> {
   const value = 'x'.repeat(FILL_BYTES / 64);
   for (let at = 0; at < 64; at++) await client.put(`filler:${at}`, value, { ack: 'all' });
-}
-
-async function walBytesOf({ connector }: ProcessCluster, { address }: ClusterProcess): Promise<number> {
-  const status = await connector.adminStatus(address, makeHello({ role: 'client' }), 30_000);
-  return figuresIn<{ walBytes: number }>(status).walBytes!;
 }
 
 /** How a process runs: as the old build, or as the present one with these flags. */
@@ -201,11 +194,15 @@ it('goes back to the old build by the documented steps, and forward again', {
 
   await mixed.change(cluster.router, HELD);
   await mixed.whenGate(UNGATED_PROTOCOL);
+  // The flag alone leaves the entries of protocol 6 in the log.
+  await mixed.change(cluster.node('n1'), HELD);
+  await expect(mixed.restart(cluster.node('n1'), 'old')).rejects.toThrow('ended before it was ready');
   for (const node of cluster.nodes) await mixed.change(node, [...HELD, ...SHORT_LOG]);
-  await eventually('logs of less than what was written since', async (missing) => {
+  await eventually('format 1 on all nodes', async (missing) => {
     await fill(client);
-    const sizes = await Promise.all(cluster.nodes.map((node) => walBytesOf(cluster, node)));
-    return Math.max(...sizes) < FILL_BYTES / 2 ? true : missing(`${sizes}`);
+    for (const node of cluster.nodes)
+      if ((await node.logged('format_lowered')).length === 0) return missing(node.name);
+    return true;
   });
   for (const member of [cluster.router, ...cluster.nodes]) await mixed.change(member, 'old');
   await mixed.expectAgreement();

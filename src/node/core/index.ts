@@ -22,6 +22,7 @@ export {
   expiryRow,
   generationOf,
   hexOf,
+  isGated,
   isLost,
   keyCommands,
   Machine,

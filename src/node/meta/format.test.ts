@@ -214,16 +214,16 @@ describe('FORMAT', () => {
   });
 });
 
-test('keeps a raised format until a start lowers it', () => {
+test('keeps a raised format across starts until it is lowered', () => {
   const data = disk();
   const stored = (): unknown =>
     JSON.parse(Buffer.from(data.readSync('FORMAT')).toString().split('\n')[0]!).format;
-  openFormat(data, { nodeId: 'n1', newId }).raiseFormat();
-  const formats = [false, true, false].map((lowersFormat) => {
-    openFormat(data, { nodeId: 'n1', newId, lowersFormat });
-    return stored();
-  });
-  expect(formats).toEqual([2, 1, 1]);
+  const start = () => openFormat(data, { nodeId: 'n1', newId });
+  expect([start().isRaised, stored()]).toEqual([false, 1]);
+  start().setRaised(true);
+  expect([start().isRaised, stored()]).toEqual([true, 2]);
+  start().setRaised(false);
+  expect([start().isRaised, stored()]).toEqual([false, 1]);
 });
 
 const NEWER = '{"format":3,"shape":"unknown"}';

@@ -24,7 +24,7 @@ import { assert, RingkeepError } from '../../common/errors.ts';
  * Earlier builds would mark such replicas as damaged for good, so the number makes them refuse the directory instead.
  */
 export const FORMAT_VERSION = 2;
-/** The format of a directory whose node has not seen the protocol gate rise. */
+/** The format of a directory whose log has no such entries. */
 const UNGATED_FORMAT = 1;
 
 const FORMAT_NAME = 'FORMAT';
@@ -67,8 +67,10 @@ export interface Format {
    * one.
    */
   setClusterId(clusterId: string): void;
-  /** Raises the directory to `FORMAT_VERSION`, durably, unless it has that format already. */
-  raiseFormat(): void;
+  /** The directory has `FORMAT_VERSION`, not the format of builds from before the protocol gate. */
+  readonly isRaised: boolean;
+  /** Gives the directory one of these two formats, durably. */
+  setRaised(isRaised: boolean): void;
   /** Notes, durably, that this start was admitted. */
   admit(): void;
   /**
@@ -205,8 +207,6 @@ interface FormatOptions {
   readonly clusterId?: string;
   readonly newId: () => string;
   readonly withCopy?: boolean;
-  /** Lowers the directory to format 1, for a node that is on its way back to an earlier build. */
-  readonly lowersFormat?: boolean;
 }
 
 /**
@@ -221,7 +221,7 @@ export function openFormat(disk: Disk, options: FormatOptions): Format {
   const found = readFields(disk);
   requireOwn(disk, found, nodeId, clusterId);
   let fields: FormatFields = {
-    format: options.lowersFormat === true ? UNGATED_FORMAT : (found?.format ?? UNGATED_FORMAT),
+    format: found?.format ?? UNGATED_FORMAT,
     cluster: found?.cluster || clusterId,
     node: nodeId,
     incarnation: found?.incarnation ?? newId(),
@@ -254,9 +254,10 @@ export function openFormat(disk: Disk, options: FormatOptions): Format {
       }
       save({ ...fields, cluster: wanted });
     },
-    raiseFormat(): void {
-      if (fields.format < FORMAT_VERSION) save({ ...fields, format: FORMAT_VERSION });
+    get isRaised() {
+      return fields.format > UNGATED_FORMAT;
     },
+    setRaised: (isRaised) => save({ ...fields, format: isRaised ? FORMAT_VERSION : UNGATED_FORMAT }),
     admit(): void {
       if (fields.runs.length === 0) return;
       const { logEnd: _, ...rest } = fields;

@@ -22,12 +22,14 @@ import type {
 } from '../../wire/protocol/index.ts';
 import type { CoreEvent, Effects, NodeCore, StoreEffect } from '../core/index.ts';
 import type { Store } from '../store/index.ts';
-import type { Wal, WalListener } from '../wal/index.ts';
+import type { Wal, WalAppend, WalListener } from '../wal/index.ts';
 
 /** Where the effects go that are not for the WAL, the store or a stream. */
 export interface RunnerOutputs {
   sendController(part: { sealReplies?: SealReply[]; reports?: ReplicaReport[] }): void;
   topologyChanged(change: Topology): void;
+  /** Called before the WAL gets a record. */
+  beforeAppend(record: WalAppend): void;
   event(event: CoreEvent): void;
   walDamaged(problem: string): void;
   /** Called once. */
@@ -200,7 +202,10 @@ export class CoreRunner {
     const outputs = this.#outputs;
     if (wal !== null) {
       let lsn = 0;
-      for (const record of effects.wal) lsn = wal.append(record);
+      for (const record of effects.wal) {
+        outputs.beforeAppend(record);
+        lsn = wal.append(record);
+      }
       assert(lsn === 0 || lsn === this.core.appendedLsn, 'the WAL and the core count records alike');
       if (lsn > 0) wal.flush();
       for (const { partition, from, countMax, bytesMax, done } of effects.walReads) {

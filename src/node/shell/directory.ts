@@ -15,7 +15,7 @@ import {
   makeDataDirectory,
   NodeDisk,
 } from '../../common/disk/node-disk.ts';
-import { DISK_RESERVE_BYTES, PROTOCOL_MAX, UNGATED_PROTOCOL } from '../../common/limits.ts';
+import { DISK_RESERVE_BYTES } from '../../common/limits.ts';
 import type { Log } from '../../common/log.ts';
 import { orDamage, removeStore, StoreDamage } from '../../common/tables/index.ts';
 import type { Topology } from '../../common/topology.ts';
@@ -89,8 +89,7 @@ export class NodeDirectory {
       disk,
       (own) => this.topology?.nodes.find(({ incarnation }) => incarnation === own)?.boot ?? 0,
     );
-    const lowersFormat = (this.#options.protocolMax ?? PROTOCOL_MAX) <= UNGATED_PROTOCOL;
-    this.format = openFormat(disk, { nodeId: id, newId: randomId, withCopy: true, lowersFormat });
+    this.format = openFormat(disk, { nodeId: id, newId: randomId, withCopy: true });
     if (wrong !== null) this.#tell('format', wrong.file, wrong.problem, 'written anew from the other copy');
     if (this.topology === null && disk.existsSync(TOPOLOGY_NAME))
       this.#tell(

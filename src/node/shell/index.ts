@@ -5,6 +5,7 @@ export { CoreRunner, type RunnerOutputs } from './core-runner.ts';
 export { DamageService } from './damage-service.ts';
 export { NodeDirectory, randomId } from './directory.ts';
 export { drain } from './drain.ts';
+export { FormatKeeper } from './format-keeper.ts';
 export { othersTakeCopies } from './moves-first.ts';
 export { NodeMetrics } from './node-metrics.ts';
 export { coreOptions, type NodeOptions } from './options.ts';

@@ -450,6 +450,11 @@ export function canWait(bytes: Uint8Array): boolean {
   return ((bytes[3] ?? 0) & 1) !== 0 || bytes[1] === EXPIRE_KEYS;
 }
 
+/** Tells, without decoding it, whether an entry is one that leaders append only behind the protocol gate. */
+export function isGated(bytes: Uint8Array): boolean {
+  return ((bytes[3] ?? 0) & CHECKS_EXPIRY) !== 0;
+}
+
 /** Decodes an entry; key and value are views on `bytes`. Throws `UnknownEntryError`. */
 export function decodeEntry(bytes: Uint8Array): Entry {
   const buffer = asBuffer(bytes);

@@ -12,6 +12,7 @@ export {
   decodeEntry,
   type Entry,
   encodeEntry,
+  isGated,
   isSaltCommand,
   type KeyCommand,
   keyCommands,

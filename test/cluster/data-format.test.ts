@@ -1,0 +1,68 @@
+/** The number in a node's FORMAT file, which keeps builds from before the protocol gate away from logs that they cannot read. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { EXPIRY_PROTOCOL, UNGATED_PROTOCOL } from '../../src/common/limits.ts';
+import { Site, soon } from '../support/routers.ts';
+
+const HELD = { protocolMax: UNGATED_PROTOCOL };
+const SHORT_LOG = { walRetentionBytes: 65_536, walSegmentBytes: 65_536, checkpointBytes: 65_536 };
+
+function formatOf(site: Site, node: string): number {
+  return JSON.parse(readFileSync(join(site.directory, node, 'FORMAT'), 'utf8').split('\n')[0]!).format;
+}
+
+/** Starts or restarts the router, and waits until the gate is at its highest protocol version. */
+async function setGate(site: Site, gate: number): Promise<void> {
+  await site.routers.get('r1')?.stop();
+  await site.router('r1', { protocolMax: gate });
+  if (site.nodes.size === 0) await site.startNodes(['r1']);
+  await soon(async () => expect((await site.status('r1')).topology?.protocolGate).toBe(gate));
+}
+
+/** Appends entries of protocol 6 to all partitions. */
+async function writeConditionally(site: Site): Promise<void> {
+  const client = site.client('r1');
+  for (let at = 0; at < 16; at++) await client.put(`key:${at}`, at, { ifAbsent: true });
+}
+
+it('rises on a node that receives entries of protocol 6 without having seen the gate', async () => {
+  const site = new Site();
+  await setGate(site, UNGATED_PROTOCOL);
+  await site.settled('r1');
+  await site.nodes.get('n3')!.stop();
+  await setGate(site, EXPIRY_PROTOCOL);
+  await soon(() => expect([formatOf(site, 'n1'), formatOf(site, 'n2')]).toEqual([2, 2]));
+  await writeConditionally(site);
+  await setGate(site, UNGATED_PROTOCOL);
+  expect(formatOf(site, 'n3')).toBe(1);
+
+  await site.startNodes(['r1'], ['n3']);
+  const client = site.client('r1');
+  await soon(() => client.put('key:0', 'behind them in the log', { ack: 'all' }));
+  expect(formatOf(site, 'n3')).toBe(2);
+});
+
+it('falls on a node that is held at protocol 5 only once these entries have left its log', async () => {
+  const site = new Site();
+  await setGate(site, EXPIRY_PROTOCOL);
+  await site.settled('r1');
+  await writeConditionally(site);
+  await setGate(site, UNGATED_PROTOCOL);
+  const client = site.client('r1');
+  const restartHeld = async (options = {}) => {
+    await site.nodes.get('n3')!.stop();
+    await site.startNodes(['r1'], ['n3'], { ...HELD, ...options });
+    await soon(() => client.put('filler', '', { ack: 'all' }));
+  };
+  await restartHeld();
+  expect(formatOf(site, 'n3')).toBe(2);
+
+  await restartHeld(SHORT_LOG);
+  // All of this goes to one partition. The entries of the idle ones must leave the log too.
+  await soon(async () => {
+    await client.put('filler', 'x'.repeat(32_768), { ack: 'all' });
+    expect(site.logged('format_lowered')).toMatchObject([{ by: 'n3' }]);
+  }, 50_000);
+  expect(['n1', 'n2', 'n3'].map((node) => formatOf(site, node))).toEqual([2, 2, 1]);
+});
