@@ -1,5 +1,5 @@
 /** A router and three nodes in a temporary directory, from which the scripts in this folder make golden directories. */
-import { spawn } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync } from 'node:fs';
 import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
@@ -21,7 +21,8 @@ export class GoldenCluster {
 
   /**
    * `name` is the folder below test/golden, which must not exist. `options` has the built `checkout` that runs the
-   * cluster, the `protocol` version that it speaks, the number of `partitions`, and `nodeFlags`.
+   * cluster, the `protocol` version that it speaks, the number of `partitions`, and `nodeFlags`. With `withoutRouter`, the
+   * router's directory is not stored.
    */
   constructor(name, options) {
     this.#target = join(ROOT, 'test/golden', name);
@@ -40,15 +41,25 @@ export class GoldenCluster {
     }
   }
 
-  /** Starts all processes, and resolves with the cluster's URL. */
-  async start() {
+  /** Runs a command of the checkout, without the caller's contexts. Returns its output, and throws if it fails. */
+  run(args, input = '') {
+    const program = join(this.#options.checkout, 'bin/ringkeep.js');
+    const env = { PATH: process.env.PATH, HOME: this.directory };
+    return execFileSync(process.execPath, [program, ...args], { input, env, encoding: 'utf8' });
+  }
+
+  /** Starts all processes, and resolves with the cluster's URL. `certs` is the folder of a secure cluster's certificates. */
+  async start({ certs, routerFlags = [] } = {}) {
+    const secure = certs === undefined ? [] : ['--certs', certs];
     const { partitions, nodeFlags } = this.#options;
     const shape = ['--initial-nodes', `${NODES.length}`, '--partitions', `${partitions}`];
-    const router = await this.#startProcess('router', ['router', ...shape]);
+    const router = await this.#startProcess('router', ['router', ...shape, ...secure, ...routerFlags]);
     await Promise.all(
-      NODES.map((name) => this.#startProcess(name, ['node', '--id', name, '--router', router, ...nodeFlags])),
+      NODES.map((name) =>
+        this.#startProcess(name, ['node', '--id', name, '--router', router, ...secure, ...nodeFlags]),
+      ),
     );
-    return `ringkeep://${router}`;
+    return `ringkeep${certs === undefined ? '' : 's'}://${router}`;
   }
 
   /** Sends a signal to all processes, and waits until they have exited. */
@@ -92,9 +103,10 @@ export class GoldenCluster {
   }
 
   /** Compresses every file by itself. */
-  async #pack({ format, entries }) {
+  async #pack({ format, entries, ...facts }) {
     let bytes = 0;
-    const files = (await Promise.all(['router', ...NODES].map((name) => this.#filesBelow(name)))).flat();
+    const names = this.#options.withoutRouter ? NODES : ['router', ...NODES];
+    const files = (await Promise.all(names.map((name) => this.#filesBelow(name)))).flat();
     for (const file of files) {
       const packed = gzipSync(await readFile(join(this.directory, file)), { level: 9 });
       const path = join(this.#target, `${file}.gz`);
@@ -103,7 +115,10 @@ export class GoldenCluster {
       bytes += packed.length;
     }
     const { protocol, partitions } = this.#options;
-    const head = JSON.stringify({ format, protocol, partitions, nodes: NODES }, null, 2).slice(0, -2);
+    const head = JSON.stringify({ format, protocol, partitions, nodes: NODES, ...facts }, null, 2).slice(
+      0,
+      -2,
+    );
     const lines = entries.map((entry) => `    ${JSON.stringify(entry)}`);
     await writeFile(
       join(this.#target, 'manifest.json'),
