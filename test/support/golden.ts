@@ -40,17 +40,17 @@ export interface Golden {
   readonly entries: readonly GoldenEntry[];
 }
 
-/** Returns the golden directory with this name. */
-export function goldenDirectory(name: string): Golden {
+/** Returns the golden directory with this name. `Facts` are the further fields of its manifest. */
+export function goldenDirectory<Facts = unknown>(name: string): Golden & Facts {
   const folder = join(FOLDER, name);
   const text = readFileSync(join(folder, 'manifest.json'), 'utf8');
-  return { ...(JSON.parse(text) as Omit<Golden, 'folder'>), folder };
+  return { ...(JSON.parse(text) as Golden & Facts), folder };
 }
 
 /** Returns the golden directory of every data format, by format number. */
 export function goldenDirectories(): Golden[] {
   const names = readdirSync(FOLDER).filter((name) => /^format-\d+$/.test(name));
-  return names.map(goldenDirectory).sort((a, b) => a.format - b.format);
+  return names.map((name) => goldenDirectory(name)).sort((a, b) => a.format - b.format);
 }
 
 /** Unpacks the directories of its processes below `directory`. Returns the paths of the files, as they are named there. */

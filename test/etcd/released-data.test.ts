@@ -1,0 +1,99 @@
+/** A topology that 151c5b3 wrote to etcd, with the directories of its nodes (test/golden/151c5b3-etcd), taken over by present routers. */
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { ClusterProcess, freePort } from '../../lab/chaos/cluster/process.ts';
+import { EXPIRY_PROTOCOL } from '../../src/common/limits.ts';
+import { runCommand } from '../support/command.ts';
+import { lacksEtcd, TestEtcd } from '../support/etcd.ts';
+import { expectGolden, goldenDirectory, unpackGolden } from '../support/golden.ts';
+import { BEFORE_GATE } from '../support/releases.ts';
+import { Site, soon } from '../support/routers.ts';
+import { INSTALL_MS, makeProject } from '../support/user-project.ts';
+
+const GOLDEN = goldenDirectory<{ etcd: Record<string, string> }>('151c5b3-etcd');
+
+let etcd: TestEtcd;
+
+/** Returns the value of an entry as the release stored it. */
+function stored(key: string) {
+  return JSON.parse(GOLDEN.etcd[`/store/entry/${key}`]!).value;
+}
+
+const prefixOf = (url: string): string => `/${url.split('/').at(-1)}`;
+
+/** Unpacks the nodes' directories, and puts the topology below a new prefix, whose URL is `topology`. */
+async function restore(): Promise<{ site: Site; topology: string }> {
+  const [site, topology] = [new Site(), etcd.freshUrl()];
+  await unpackGolden(GOLDEN, site.directory);
+  for (const [key, value] of Object.entries(GOLDEN.etcd))
+    await etcd.ctl('put', prefixOf(topology) + key, value);
+  return { site, topology };
+}
+
+/** Expects the controller `router` to serve the stored cluster: the same store, settings, nodes, replicas and data. */
+async function expectTakenOver(site: Site, router: string, url: string): Promise<void> {
+  await soon(async () => expect(await site.settled(router)).toBe(router));
+  await soon(async () => expect((await site.status(router)).topology?.protocolGate).toBe(EXPIRY_PROTOCOL));
+  const topology = (await site.status(router)).topology!;
+  const { clusterId, partitions, replicationFactor, acks } = stored('cluster');
+  expect(topology).toMatchObject({ clusterId, partitions, replicationFactor, acks });
+  expect(topology.nodes.map(({ id, incarnation }) => [id, incarnation]).sort()).toEqual(
+    GOLDEN.nodes.map((id) => [id, stored(`node/${id}`).incarnation]),
+  );
+  for (const { partition, voters } of topology.records)
+    expect(voters).toEqual(stored(`partition/${partition}`).voters);
+  const head = await etcd.ctl('get', `${prefixOf(url)}/store/head`, '--print-value-only');
+  const { storeId } = JSON.parse(GOLDEN.etcd['/store/head']!);
+  expect(JSON.parse(head)).toMatchObject({ format: 1, storeId });
+
+  await expectGolden(site.client(router), GOLDEN, 'linearizable');
+  const scrub = await runCommand(['scrub', '--json', '--url', site.url(router)]);
+  expect(JSON.parse(scrub.stdout)).toMatchObject({ counts: { agreed: GOLDEN.partitions }, bad: 0 });
+  // Nodes can rebuild a topology that was lost, which would hide one that was not read.
+  for (const event of ['record_rebuilt', 'replica_damaged', 'node_rolled_back'])
+    expect(site.logged(event), event).toEqual([]);
+}
+
+describe.skipIf(lacksEtcd())('a topology of 151c5b3 in etcd', () => {
+  beforeAll(async () => {
+    etcd = await TestEtcd.start({ members: 1 });
+    return () => etcd.stop();
+  });
+
+  it('is opened by present routers, which go on with failovers', async () => {
+    const { site, topology } = await restore();
+    for (const id of ['r1', 'r2']) await site.router(id, { topology });
+    await site.startNodes(['r1', 'r2']);
+    const first = await site.settled('r1');
+    await expectTakenOver(site, first, topology);
+
+    const second = first === 'r1' ? 'r2' : 'r1';
+    await Promise.all([site.kill(first), site.kill('n1')]);
+    await site.settled(second, 'n1');
+    await expectGolden(site.client(second), GOLDEN, 'linearizable');
+    expect(await site.client(second).increment('visits')).toMatchObject({ value: 43 });
+  });
+
+  it('is taken over from a running controller of the release', { timeout: 2 * INSTALL_MS }, async () => {
+    const project = await makeProject(BEFORE_GATE.packed);
+    onTestFinished(() => rmSync(project, { recursive: true, force: true }));
+    const { site, topology } = await restore();
+    const flags = ['router', '--id', 'r1', '--topology', topology];
+    const old = new ClusterProcess('r1', `127.0.0.1:${await freePort()}`, site.directory, flags);
+    const program = join(project, 'node_modules/ringkeep/bin/ringkeep.js');
+    old.surround((launch) => ({ ...launch, args: launch.args.with(0, program) }));
+    onTestFinished(async () => void (await old.kill()));
+    await old.start();
+    await soon(async () =>
+      expect(await etcd.ctl('get', `${prefixOf(topology)}/seat/controller`)).toContain('r1'),
+    );
+    await site.router('r2', { topology });
+    await site.startNodes([], undefined, { routers: [old.address, site.address('r2')] });
+    expect(await site.settled('r2')).toBe('r1');
+    await expectGolden(site.client('r2'), GOLDEN, 'linearizable');
+
+    await old.kill();
+    await expectTakenOver(site, 'r2', topology);
+  });
+});

@@ -1,0 +1,121 @@
+/**
+ * The directories of secure clusters of 151c5b3, opened by the present build. test/golden/151c5b3-secure has the data and the policy.
+ * Certificates expire, so the packed release issues them for each run.
+ */
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { certificateFiles } from '../../src/common/disk/certificate-files.ts';
+import { runCommand } from '../support/command.ts';
+import { expectGolden, goldenDirectory, unpackGolden } from '../support/golden.ts';
+import { BEFORE_GATE } from '../support/releases.ts';
+import { outcomeOf, pemsOf, SecureSite } from '../support/secure.ts';
+import { cleanUpAfterEach, startUp } from '../support/up-cluster.ts';
+import { INSTALL_MS, makeProject, runIn } from '../support/user-project.ts';
+
+interface SecureFacts {
+  readonly testOnlyCredentials: {
+    readonly password: string;
+    readonly tokens: Record<'lasting' | 'expired' | 'revoked', string>;
+  };
+  /** What `ringkeep NAME list --json` of the release printed. */
+  readonly lists: Record<string, unknown>;
+}
+
+const GOLDEN = goldenDirectory<SecureFacts>('151c5b3-secure');
+const { password, tokens } = GOLDEN.testOnlyCredentials;
+
+let project: string;
+let program: string;
+beforeAll(async () => {
+  project = await makeProject(BEFORE_GATE.packed);
+  program = join(project, 'node_modules/ringkeep/bin/ringkeep.js');
+}, INSTALL_MS);
+afterAll(() => rmSync(project, { recursive: true, force: true }));
+cleanUpAfterEach();
+
+function runReleased(...args: string[]): Promise<string> {
+  return runIn(project, process.execPath, [program, ...args]);
+}
+
+async function runPresent(...args: string[]): Promise<string> {
+  const { status, stdout, stderr } = await runCommand(args);
+  expect(status, `${args.join(' ')}\n${stderr}`).toBe(0);
+  return stdout;
+}
+
+function asAdmin(url: string, certs: string): string[] {
+  const { ca, cert, key } = certificateFiles(certs, 'user', 'admin');
+  return ['--url', url, '--tls-ca', ca, '--tls-cert', cert, '--tls-key', key];
+}
+
+/** Expects every stored credential to have the rights that it had, at a router or directly at a node. */
+async function expectRights(site: SecureSite, at: string, mode: 'routed' | 'direct'): Promise<void> {
+  const outcomes = async (access: object): Promise<string[]> => {
+    const db = site.client(at, { mode, ...access });
+    const calls = [db.get('user:1'), db.put('user:new', 1), db.keyspace('texts').get('plain')];
+    return (await Promise.all(calls.map(outcomeOf))).map((outcome) => outcome.split(':')[0]!);
+  };
+  const shop = ['allowed', 'allowed', 'PERMISSION_DENIED'];
+  expect(await outcomes({ username: 'ada', password })).toEqual(shop);
+  expect(await outcomes({ tls: pemsOf(site.certs, 'user', 'carol') })).toEqual(shop);
+  expect(await outcomes({ token: tokens.lasting })).toEqual(['allowed', 'PERMISSION_DENIED', 'allowed']);
+  for (const access of [
+    { token: tokens.expired },
+    { token: tokens.revoked },
+    { username: 'ada', password: 'not her password' },
+  ])
+    expect(await outcomes(access)).toEqual(Array(3).fill('UNAUTHENTICATED'));
+}
+
+it('keeps data, users, roles, tokens, providers, rates and the audit log', async () => {
+  const site = new SecureSite();
+  await unpackGolden(GOLDEN, site.directory);
+  const holders = [['router', 'router'], ['user', 'carol'], ...GOLDEN.nodes.map((name) => ['node', name])];
+  for (const args of [['init'], ...holders]) await runReleased('certs', ...args, '--dir', site.certs);
+  const audit = site.audit('router');
+  expect(audit).toContain('createToken');
+
+  const security = { certs: site.certs };
+  await site.router('router', { security });
+  await site.startNodes(['router'], [...GOLDEN.nodes], { security });
+  await site.settled('router');
+  await expectGolden(site.client('router'), GOLDEN, 'linearizable');
+  const admin = asAdmin(site.url('router'), site.certs);
+  for (const [name, listed] of Object.entries(GOLDEN.lists))
+    expect(JSON.parse(await runPresent(name, 'list', '--json', ...admin)), name).toEqual(listed);
+  await expectRights(site, 'router', 'routed');
+  await expectRights(site, 'n1', 'direct');
+
+  await site.order({ order: 'revokeRole', name: 'app', role: 'backup' }, site.admin, 'router');
+  expect(await outcomeOf(site.client('router', { token: tokens.lasting }).get('user:1'))).toMatch(
+    /^PERMISSION_DENIED/,
+  );
+  await site.audited('router', ({ change }) => (change as { order?: string })?.order === 'revokeRole');
+  expect(site.audit('router').slice(0, audit.length)).toBe(audit);
+  const scrub = JSON.parse(await runPresent('scrub', '--json', ...admin));
+  expect(scrub).toMatchObject({ counts: { agreed: GOLDEN.partitions }, bad: 0 });
+  for (const event of ['record_rebuilt', 'replica_damaged', 'node_rolled_back'])
+    expect(site.logged(event), event).toEqual([]);
+});
+
+it('takes over the directory of `up --secure` with its authority, and renews its certificates', async () => {
+  const data = join(project, 'up');
+  const certs = join(data, 'certs');
+  const old = await startUp(['--data', data, '--secure', '--nodes', '1', '--partitions', '2'], program);
+  await runReleased('put', 'key', '"value"', ...asAdmin(old.ready.url, certs));
+  expect(await old.end('SIGTERM')).toBe(0);
+  const issued = pemsOf(certs, 'node', 'n1');
+
+  const { ready } = await startUp(['--data', data]);
+  expect(ready.url).toMatch(/^ringkeeps:/);
+  expect(pemsOf(certs, 'node', 'n1')).toEqual(issued);
+  const get = ['get', 'key', ...asAdmin(ready.url, certs)];
+  expect(await runPresent(...get)).toContain('value');
+
+  await runPresent('certs', 'renew', '--dir', certs);
+  const renewed = pemsOf(certs, 'node', 'n1');
+  expect(renewed.cert).not.toBe(issued.cert);
+  expect(renewed.key).toBe(issued.key);
+  expect(await runReleased(...get)).toContain('value');
+});
