@@ -111,6 +111,6 @@ export default defineConfig({
           sequence: { groupOrder: 4 },
         },
       },
-    ].map((project) => ({ ...project, resolve: FROM_SOURCE })),
+    ].map(({ test }) => ({ test: { ...test, setupFiles: ['test/support/seed.ts'] }, resolve: FROM_SOURCE })),
   },
 });

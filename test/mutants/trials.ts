@@ -59,7 +59,9 @@ export class UnitTrials {
       pool: 'threads',
       reporters: [{}],
       testTimeout: 60_000,
-      setupFiles: [join(import.meta.dirname, 'fixed-seed.ts')],
+      // The seed of CI, also in a run with a fresh one: no catch may depend on luck.
+      env: { RINGKEEP_SEED: '1' },
+      setupFiles: [join(import.meta.dirname, 'no-shrinking.ts')],
     },
     {
       resolve: FROM_SOURCE,

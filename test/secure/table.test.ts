@@ -76,12 +76,16 @@ function verdictOf(call: string, code: string | undefined): Verdict {
   return code === 'UNAUTHENTICATED' || code === 'PERMISSION_DENIED' ? code : 'allowed';
 }
 
+/** Gives each call a client id of its own, so that no write is taken for a retry of another. */
+let calls = 0;
+
 /** Every kind of call is a stream both ways on the wire. */
 function callBy(client: Client, method: Method, { token }: Who): Promise<Verdict> {
   const metadata = new Metadata();
   if (token !== undefined) metadata.set('authorization', `Bearer ${token}`);
   const [service, name] = nameOf(method).split('/') as [string, string];
-  const hello = { ...CLIENT, clientId: Buffer.alloc(16, Math.random() * 256) };
+  calls += 1;
+  const hello = { ...CLIENT, clientId: Buffer.from(`${calls}`.padStart(16, '0')) };
   const fields = service === 'KeyValue' ? REQUESTS[name]![0] : { keyspace: KEYSPACE, listServices: '*' };
   const call = client.makeBidiStreamRequest(
     method.path,

@@ -27,7 +27,8 @@ export interface OperatedCluster extends TestCluster {
 
 /** For all tests of a file; its caller closes it. */
 export async function sharedCluster(options: ClusterOptions = {}): Promise<OperatedCluster> {
-  const cluster = await startCluster({ nodes: 3, ...options });
+  // Math.random follows the seed of the tests (seed.ts).
+  const cluster = await startCluster({ nodes: 3, seed: Math.floor(Math.random() * 2 ** 32), ...options });
   const address = new URL(cluster.url).host;
   const env = { ...process.env, RINGKEEP_URL: cluster.url };
   const topology = async () =>

@@ -4,6 +4,7 @@
  * INVARIANT: only what was started here is signalled, by its pid; it follows when the own process dies.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
+import { randomInt } from 'node:crypto';
 import { once } from 'node:events';
 import { closeSync, openSync } from 'node:fs';
 import { readFile, rm } from 'node:fs/promises';
@@ -59,7 +60,8 @@ const GIVEN_PORTS_MAX = 8_192;
 /** Finds a port that nobody listens on, and that this process has not just been given. */
 export async function freePort(): Promise<number> {
   for (;;) {
-    const port = PORT_MIN + Math.floor(Math.random() * (PORT_MAX - PORT_MIN));
+    // Not Math.random, which tests seed: two runs on one machine would pick the same ports.
+    const port = randomInt(PORT_MIN, PORT_MAX);
     if (givenPorts.has(port)) continue;
     if (givenPorts.add(port).size > GIVEN_PORTS_MAX) givenPorts.delete(givenPorts.values().next().value!);
     const server = createServer();

@@ -1,0 +1,5 @@
+/** The setup file of a unit test that has to catch a mutant. Nobody reads the counterexample, so it is not shrunk. */
+import fc from 'fast-check';
+import '../support/seed.ts';
+
+fc.configureGlobal({ ...fc.readConfigureGlobal(), endOnFailure: true });

@@ -1,0 +1,36 @@
+/**
+ * The setup file of every vitest project. It seeds fast-check and `Math.random`, so that a test gets the same inputs in every run.
+ * RINGKEEP_SEED replaces the fixed seed. A failure ends with the command that repeats it.
+ */
+import { createHash } from 'node:crypto';
+import { relative } from 'node:path';
+import fc from 'fast-check';
+import { beforeEach, expect } from 'vitest';
+import { createRandom } from '../../src/common/random.ts';
+
+const SEED = Number(process.env.RINGKEEP_SEED ?? 1);
+if (!Number.isSafeInteger(SEED) || SEED < 1)
+  throw new Error(`RINGKEEP_SEED must be a positive integer, not "${process.env.RINGKEEP_SEED}"`);
+
+/** Gives each file and each test a sequence of its own, so that it does not depend on what ran before. */
+function seedMathRandom(name: string): void {
+  const digest = createHash('sha256').update(`${SEED} ${name}`).digest();
+  Math.random = createRandom(digest.readUIntBE(0, 6)).next;
+}
+
+const file = relative(process.cwd(), expect.getState().testPath ?? '');
+
+fc.configureGlobal({ seed: SEED });
+seedMathRandom(file);
+
+beforeEach(({ task, onTestFailed }) => {
+  seedMathRandom(`${file} ${task.fullTestName}`);
+  onTestFailed(() => {
+    const hint = `\nRepeat with: RINGKEEP_SEED=${SEED} npx vitest run ${file}`;
+    // The terminal reporter prints the message, and the JSON reporter the stack.
+    for (const error of task.result?.errors ?? []) {
+      error.message += hint;
+      if (error.stack !== undefined) error.stack += hint;
+    }
+  });
+});
