@@ -18,14 +18,11 @@ const EXHAUSTIVE = [
   'test/contract/store-damage.test.ts',
   'test/sim/{sim,rot,copy-turns,seats}.test.ts',
 ];
-/** And those that wait under fake timers: in a shared process they would catch the timers that run out from earlier files. */
-const ON_VIRTUAL_TIME = [
-  'src/client/*/{backlog,discovery,lease,lock,lock-contention}.test.ts',
-  'src/client/engine/{direct,lossy,outcomes,routed}.test.ts',
-  'src/common/pulse.test.ts',
-  'src/router/shell/inquiries.test.ts',
-  'src/wire/dial/frames.test.ts',
-];
+/**
+ * Files that use fake timers. Each gets a process of its own: in a shared one, its fake clock would catch the timers that earlier
+ * files left behind. scripts/check-source.mjs checks that they have this suffix.
+ */
+const WITH_FAKE_TIMERS = ['{src,lab,bench,test}/**/*.timers.test.ts'];
 const SIDE_BY_SIDE = {
   testTimeout: 60_000,
   hookTimeout: 60_000,
@@ -46,10 +43,10 @@ export default defineConfig({
           ...SIDE_BY_SIDE,
           name: 'unit',
           include: WITHOUT_PROCESSES,
-          exclude: [...EXHAUSTIVE, ...ON_VIRTUAL_TIME],
+          exclude: [...EXHAUSTIVE, ...WITH_FAKE_TIMERS],
         },
       },
-      { test: { ...SIDE_BY_SIDE, name: 'timers', include: ON_VIRTUAL_TIME, isolate: true } },
+      { test: { ...SIDE_BY_SIDE, name: 'timers', include: WITH_FAKE_TIMERS, isolate: true } },
       { test: { ...SIDE_BY_SIDE, name: 'cluster', include: ['test/cluster/**/*.test.ts'] } },
       { test: { ...SIDE_BY_SIDE, name: 'exhaustive', include: EXHAUSTIVE } },
       {

@@ -1,6 +1,7 @@
 /**
- * Rules inside a file that types and Biome do not know: a head comment, a docstring on every export, the length of functions, and what a
- * pure file may not do. Rules between files are in .dependency-cruiser.mjs. Prints every breach; exits 1.
+ * Rules inside a file that types and Biome do not know: a head comment, a docstring on every export, the length of functions, what a
+ * pure file may not do, and the name of a test file with fake timers. Rules between files are in .dependency-cruiser.mjs. Prints every
+ * breach; exits 1.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -18,12 +19,14 @@ const BANNED_IN_PURE = new Set([
   'queueMicrotask',
 ]);
 
+const FAKES_TIMERS = /\b(useFakeTimers|useVirtualTime|useSteadyTime)$/;
+
 const problems = [];
 const say = (file, line, text) => problems.push(`${file}:${line}: ${text}`);
 
-const files = ['src', 'lab', 'bench']
-  .flatMap((top) => readdirSync(top, { recursive: true }).map((file) => join(top, file)))
-  .filter((file) => /(?<!\.test|compiled-codecs)\.ts$/.test(file));
+const filesIn = (...tops) =>
+  tops.flatMap((top) => readdirSync(top, { recursive: true }).map((file) => join(top, file)));
+const files = filesIn('src', 'lab', 'bench').filter((file) => /(?<!\.test|compiled-codecs)\.ts$/.test(file));
 const isPure = (file) => PURE.some((pattern) => file.match(pattern));
 
 function lineOf(source, node) {
@@ -83,6 +86,22 @@ function checkDocstrings(file, source) {
       say(file, lineOf(source, node), 'an export without a docstring');
   }
 }
+
+/** vitest.config.ts isolates a test file by this suffix. */
+function checkFakeTimers(file) {
+  const text = readFileSync(file, 'utf8');
+  if (file.endsWith('.timers.test.ts') || !/useFakeTimers|virtual-time/.test(text)) return;
+  const source = ts.createSourceFile(file, text, ts.ScriptTarget.Latest, true);
+  const visit = (node) => {
+    if (ts.isCallExpression(node) && FAKES_TIMERS.test(node.expression.getText(source)))
+      say(file, lineOf(source, node), 'fake timers in a file whose name does not end in .timers.test.ts');
+    ts.forEachChild(node, visit);
+  };
+  visit(source);
+}
+
+for (const file of filesIn('src', 'lab', 'bench', 'test'))
+  if (file.endsWith('.test.ts')) checkFakeTimers(file);
 
 for (const file of files) {
   const text = readFileSync(file, 'utf8');

@@ -1,4 +1,4 @@
-/** A burst at its full size, with default options; its rules are tried on virtual time in src/client/engine/backlog.test.ts. */
+/** A burst at its full size, with default options; its rules are tried on virtual time in src/client/engine/backlog.timers.test.ts. */
 import { expect, it } from 'vitest';
 import { openCluster } from '../support/cluster.ts';
 

@@ -8,7 +8,7 @@ const STEP_MS = 10;
 /** A request and its answer take fewer turns of the event loop. */
 const TURNS = 6;
 
-/** Gives every test of a file its own time, from zero. The file belongs into the project `timers` of vitest.config.ts. */
+/** Gives every test of a file its own time, from zero. The file's name must end in `.timers.test.ts`. */
 export function useVirtualTime(): void {
   beforeEach(() => {
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance', 'Date'] });

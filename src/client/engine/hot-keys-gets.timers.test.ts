@@ -9,11 +9,14 @@ import {
   ScriptedServer,
   topologyOf,
 } from '../../../test/support/doubles/client-network.ts';
+import { useSteadyTime } from '../../../test/support/doubles/virtual-time.ts';
 import { clientFor, endOf, errorOf, until } from '../../../test/support/fixtures/client-fixtures.ts';
 import { partitionOf } from '../../common/hash.ts';
 import type { Reply, Request } from '../../wire/protocol/messages.ts';
 import type { RingkeepClient } from '../api/client.ts';
 import type { ConnectOptions } from '../api/connect-options.ts';
+
+useSteadyTime();
 
 const NODES = ['n1', 'n2', 'n3'];
 const HOME = partitionOf(Buffer.from('hot'), 8);

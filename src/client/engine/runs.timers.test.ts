@@ -7,6 +7,7 @@ import {
   type ScriptedSession,
   StoreModel,
 } from '../../../test/support/doubles/client-network.ts';
+import { useSteadyTime } from '../../../test/support/doubles/virtual-time.ts';
 import { clientFor, endOf, until } from '../../../test/support/fixtures/client-fixtures.ts';
 import type { HistoryEvent } from '../../common/history.ts';
 import { RUN_OPERATIONS_MAX, RUN_PROTOCOL } from '../../common/limits.ts';
@@ -15,6 +16,8 @@ import type { ConnectOptions } from '../api/connect-options.ts';
 import { createSpec, unexpected } from '../calls/index.ts';
 import { Operation } from './operation.ts';
 import { Gatherer } from './runs.ts';
+
+useSteadyTime();
 
 /** Returns a reply, or null if it has seen to the request itself. `apply` is what a leader would do. */
 type Step = (request: Request, apply: () => Reply, session: ScriptedSession) => Reply | null;
@@ -58,7 +61,7 @@ async function setUp(steps: Step[] = [], options: Partial<ConnectOptions> = {}, 
   return { db, model, router, sent, others, putAll, shapes: () => sent.map(shapeOf) };
 }
 
-/** The calls of one test have one deadline, however slow the machine is. */
+/** The calls of one test have one deadline, which lies `earlierMs` before the usual one. */
 function atOnce<R>(call: () => R, earlierMs = 0): R {
   const now = vi.spyOn(performance, 'now').mockReturnValue(performance.now() - earlierMs);
   onTestFinished(() => now.mockRestore());

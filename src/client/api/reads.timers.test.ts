@@ -10,10 +10,13 @@ import {
   StoreModel,
   topologyOf,
 } from '../../../test/support/doubles/client-network.ts';
+import { useSteadyTime } from '../../../test/support/doubles/virtual-time.ts';
 import { clientFor, endOf, errorOf, until } from '../../../test/support/fixtures/client-fixtures.ts';
 import type { HistoryEvent } from '../../common/history.ts';
 import type { Request } from '../../wire/protocol/messages.ts';
 import type { ReadOptions } from '../calls/options.ts';
+
+useSteadyTime();
 
 const PARTITIONS = 8;
 const NODES = ['n1', 'n2', 'n3'];

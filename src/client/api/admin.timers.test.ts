@@ -7,11 +7,14 @@ import {
   ScriptedServer,
   topologyOf,
 } from '../../../test/support/doubles/client-network.ts';
+import { useSteadyTime } from '../../../test/support/doubles/virtual-time.ts';
 import { clientFor, endOf, errorOf } from '../../../test/support/fixtures/client-fixtures.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { partitionOf } from '../../common/hash.ts';
 import type { HotReply, Receipt, Reply, Request, StatusReply } from '../../wire/protocol/messages.ts';
 import { type AdminTransport, ClientAdmin, type SaltOptions } from './admin.ts';
+
+useSteadyTime();
 
 const NOTHING: HotReply = {
   seconds: 10,
