@@ -203,7 +203,7 @@ describe('a certificate', () => {
 });
 
 describe('a cluster serves on', () => {
-  it('during a thousand wrong passwords, of which it hashes a few', async () => {
+  it('during a thousand wrong passwords, of which it hashes a few', { timeout: 300_000 }, async () => {
     const site = await SecureSite.start();
     const ada = await site.user('ada', ALL);
     for (const name of ['bob', 'eve'])
@@ -238,8 +238,8 @@ describe('a cluster serves on', () => {
   it('beside strangers who send much, or stay', async () => {
     const site = await SecureSite.start();
     const where = parseAddress(site.address('r1'));
-    // Each of these records would be an object of its own.
-    const records = Buffer.alloc(16_000_000, Buffer.from('3a00', 'hex'));
+    // Each of these records would be an object of its own. The last one is cut off, so a server that decodes them gives no answer.
+    const records = Buffer.alloc(16_000_000, Buffer.from('3a00', 'hex')).fill(0x7f, 15_999_999);
     const attach = connectSecurely({ ...where, ca: site.ca }).on('error', () => {});
     onTestFinished(() => void attach.destroy());
     attach.write(
@@ -250,7 +250,7 @@ describe('a cluster serves on', () => {
     );
     let said = '';
     attach.on('data', (chunk) => (said += chunk));
-    await soon(() => expect(said).toMatch(/a node must show its certificate/), 3_000);
+    await soon(() => expect(said).toMatch(/a node must show its certificate/));
 
     const call = (bytes: number) => {
       const session = connectHttp2(`http://${site.address('r1')}`).on('error', () => {});

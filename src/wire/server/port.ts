@@ -66,7 +66,9 @@ export class Port {
       return caller;
     };
     const caller = this.#options.guard!.admit({ ...knock, arrival });
-    return caller instanceof Promise ? caller.then(admitted) : admitted(caller);
+    if (!(caller instanceof Promise)) return admitted(caller);
+    if (connection !== undefined) this.#strangers.extendFor(connection.socket, caller);
+    return caller.then(admitted);
   }
 
   /** Returns what is known of an open connection, by `peerOf`. */

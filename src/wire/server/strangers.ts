@@ -1,6 +1,7 @@
 /**
  * The connections of a port that nobody has vouched for yet: they have not said what they carry, or with a guard nobody has signed in on them.
- * INVARIANT: each ends within the time of a hello. With bounds, their number and what they have sent together stay within those.
+ * INVARIANT: each ends within the time of a hello, which starts again once, after the server's first check of its credentials.
+ * INVARIANT: with bounds, their number and what they have sent together stay within those.
  */
 import type { Socket } from 'node:net';
 import { HANDSHAKES_MAX, STRANGER_BYTES_MAX } from '../../common/limits.ts';
@@ -14,6 +15,7 @@ export class Strangers {
   readonly #isBounded: boolean;
   /** The oldest first. */
   readonly #timers = new Map<Socket, NodeJS.Timeout>();
+  readonly #extended = new WeakSet<Socket>();
   #looking: NodeJS.Timeout | undefined;
 
   constructor(timeoutMs: number, isBounded: boolean) {
@@ -26,10 +28,21 @@ export class Strangers {
       if (this.#timers.size >= HANDSHAKES_MAX) this.#drop(this.#timers.keys().next().value!);
       this.#looking ??= setInterval(() => this.#look(), LOOK_MS);
     }
-    this.#timers.set(
-      socket,
-      setTimeout(() => this.#drop(socket), this.#timeoutMs),
-    );
+    this.#startTimer(socket);
+  }
+
+  /**
+   * Stops a connection's timer until `check` has settled, and then starts it again. A password may wait for several other hashes, and
+   * that delay is not the caller's. Only the first check counts, so that further attempts cannot keep the connection open.
+   */
+  extendFor(socket: Socket, check: Promise<unknown>): void {
+    if (!this.#timers.has(socket) || this.#extended.has(socket)) return;
+    this.#extended.add(socket);
+    clearTimeout(this.#timers.get(socket));
+    const restart = (): void => {
+      if (this.#timers.has(socket)) this.#startTimer(socket);
+    };
+    check.then(restart, restart);
   }
 
   /** It is none any more, or is closed. */
@@ -39,6 +52,13 @@ export class Strangers {
     if (this.#timers.size > 0) return;
     clearInterval(this.#looking);
     this.#looking = undefined;
+  }
+
+  #startTimer(socket: Socket): void {
+    this.#timers.set(
+      socket,
+      setTimeout(() => this.#drop(socket), this.#timeoutMs),
+    );
   }
 
   #drop(socket: Socket): void {
