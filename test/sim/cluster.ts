@@ -76,6 +76,8 @@ export interface ClusterShape {
 export interface ClusterNumbers {
   readonly core?: Partial<NodeCoreOptions>;
   readonly moves?: Partial<MoveSettings>;
+  /** The speed of every node's clock. Absent: each differs by up to 5 %. */
+  readonly clockRate?: number;
 }
 
 /** Default acknowledgements of clusters: of a third of the seeds each. */
@@ -363,6 +365,7 @@ export class Cluster {
       segmentBytes: world.pick([600, 4_096]),
       // As in the product, well below the silence that counts as death.
       pulseMs: Math.max(HEARTBEAT_MS, (PULSE_MS * this.floorMs) / SUSPECT_FLOOR_MS),
+      clockRate: this.numbers.clockRate,
       stopNode: (node: SimNode) => this.stopNode(node, 'process'),
       // Slower than a round among the voters: what a decision needs is not there when a read is confirmed.
       storeReadMs: world.pick([0.2, 0.2, 0.2, 0.2, 4, 30]),

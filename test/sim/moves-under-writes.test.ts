@@ -27,7 +27,7 @@ function reach(cluster: Cluster, what: string, done: () => boolean, limitMs: num
   world.check(done(), () => `${what}: not within ${limitMs} ms`);
 }
 
-it.each([1, 2])('come to their end while clients write (seed %i)', { timeout: 120_000 }, (seed) => {
+it.each([1, 2])('come to their end while clients write (seed %i)', (seed) => {
   const world = new World(seed);
   const cluster = new Cluster(world, drawShape(world, SHAPE), { core: CORE, moves: MOVES });
   const { nodes, controllers, ghosts, invariants, checks } = cluster;

@@ -47,6 +47,8 @@ export interface NodeSurroundings extends DirectorySurroundings {
   readonly segmentBytes: number;
   /** Between the ticks, and so the heartbeats, of a node at rest. */
   readonly pulseMs: number;
+  /** Undefined: the node draws one. */
+  readonly clockRate: number | undefined;
   /** Ends a process together with all connections to it. */
   stopNode(node: SimNode): void;
 }
@@ -92,7 +94,7 @@ export class SimNode {
     this.id = id;
     this.place = place;
     this.around = around;
-    this.clockRate = world.between(0.95, 1.05);
+    this.clockRate = around.clockRate ?? world.between(0.95, 1.05);
     this.wallOffsetMs = Math.floor(world.between(-2_000, 2_000));
     this.tickMs = TICK_MS * world.between(0.7, 2);
     this.lateness = createRandom(world.seed * 1_000 + Buffer.from(id).reduce((sum, byte) => sum + byte));
