@@ -11,6 +11,7 @@ import { addCalls } from './calls.ts';
 import { addCodecs } from './codecs.ts';
 import { addCoreSteps } from './core-steps.ts';
 import { addHashing } from './hashing.ts';
+import { addPlacement } from './placement.ts';
 import { addStorage } from './storage.ts';
 
 const part = process.argv[2] ?? '';
@@ -21,6 +22,7 @@ try {
   addHashing(bench);
   addCoreSteps(bench);
   addCalls(bench);
+  addPlacement(bench);
   const close = await addStorage(bench, directory);
   for (const { name } of bench.tasks) if (!name.includes(part)) bench.remove(name);
   await bench.run();
