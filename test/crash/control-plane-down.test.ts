@@ -18,7 +18,6 @@ import {
   type ProcessCluster,
   prepareCluster,
   startCluster,
-  whenSpread,
 } from '../support/processes.ts';
 
 const PARTITIONS = 12;
@@ -83,8 +82,6 @@ it(
     const cluster = await startCluster({ partitions: PARTITIONS });
     const before = direct(cluster);
     await writeAll(before, 'first');
-    // A leadership that is handed over while the router dies would wait for it.
-    await whenSpread(cluster);
 
     await cluster.router.kill('SIGKILL');
     await writeAll(before, 'second');
@@ -254,7 +251,6 @@ it('a second router with a store of its own is refused by the nodes, ends, and d
     await client.put('before', 1);
     const epochs = (): Promise<number[]> =>
       cluster.status().then(({ topology }) => topology!.records.map(({ epoch }) => epoch));
-    await whenSpread(cluster);
     const before = await epochs();
     const flags = ['--data', join(cluster.directory, 'second'), '--listen', second, '--json'];
     const ended = runCommand(['router', ...flags, '--initial-nodes', '3', '--partitions', `${PARTITIONS}`]);

@@ -9,7 +9,7 @@ import type { Topology } from '../../src/common/topology.ts';
 import type { AckName } from '../../src/wire/protocol/messages.ts';
 import { LINEARIZABLE_GET } from '../../src/wire/protocol/reads.ts';
 import { keysOf, Load } from '../support/generators/load.ts';
-import { eventually, ledBy, type ProcessCluster, startCluster, whenSpread } from '../support/processes.ts';
+import { eventually, ledBy, type ProcessCluster, startCluster } from '../support/processes.ts';
 import { nameOf, openingWrite, type RawReply, RawSession } from '../support/raw-session.ts';
 
 const PARTITIONS = 12;
@@ -89,7 +89,7 @@ it('acknowledges and serves nothing after a pause in which it was deposed', {
   const cluster = await startCluster({ partitions: PARTITIONS });
   const load = new Load({ url: cluster.url, partitions: PARTITIONS, writers: 4, acks: ['quorum', 'all'] });
   await load.start();
-  const before = await whenSpread(cluster);
+  const before = await cluster.whenHealthy();
   const victim = cluster.nodes.find(({ name }) => ledBy(before, name).length > 0)!;
   const affected = ledBy(before, victim.name);
   const { session, times } = await openSessions(victim.address, affected);

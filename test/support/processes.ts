@@ -41,11 +41,11 @@ export async function prepareCluster(shape: ClusterShape = {}): Promise<ProcessC
   return cluster;
 }
 
-/** Starts a cluster and waits until it is healthy. Call it inside a test; it is stopped after it. */
+/** Starts a cluster and waits until it is healthy and its leaders are spread. Call it inside a test; it is stopped after it. */
 export async function startCluster(shape: ClusterShape = {}): Promise<ProcessCluster> {
   const cluster = await prepareCluster(shape);
   await cluster.start();
-  await cluster.whenHealthy();
+  await whenSpread(cluster);
   return cluster;
 }
 
