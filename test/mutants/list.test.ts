@@ -1,15 +1,18 @@
 /** What can be told of the mutants without running one: that they find their places and their tests, and that no promise is without one. */
 import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, relative } from 'node:path';
 import ts from 'typescript';
 import { describe, expect, it } from 'vitest';
 import { CHAOS_MUTANTS } from '../chaos/mutant-list.ts';
+import { runProgram } from '../support/command.ts';
 import { mutate } from '../support/typescript-source.mjs';
 import { type Edit, parse, ROOT, readSources, splicesOf } from './edits.ts';
 import { MUTANTS } from './list.ts';
 import { fileOfTest } from './trials.ts';
 
 const SOURCES = readSources('code', 'src');
+const GUARANTEES = readFileSync(join(ROOT, 'docs/GUARANTEES.md'), 'utf8');
+const GUARANTEE = /(?<=^#+ )G\d+/gm;
 const BUGS = [...new Set([...MUTANTS, ...Object.values(CHAOS_MUTANTS).map(({ bug }) => bug)])];
 
 /** With another layout, and without comments. */
@@ -21,7 +24,17 @@ function edited(text: string, ...edits: Edit[]): string {
   return mutate(text, join(ROOT, 'moved.ts'), splicesOf(edits, new Map([['moved.ts', text]])));
 }
 
-describe('every mutant', { timeout: 60_000 }, () => {
+/** Asks vitest which files `npm test` runs. */
+async function filesOfNpmTest(): Promise<string[]> {
+  const { scripts } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
+  const projects = scripts.test.split('vitest run ')[1].split(' ');
+  const args = ['node_modules/vitest/vitest.mjs', 'list', '--filesOnly', ...projects, '--json'];
+  const { status, stdout, stderr } = await runProgram(process.execPath, args, { cwd: ROOT });
+  expect(status, stderr).toBe(0);
+  return JSON.parse(stdout).map(({ file }: { file: string }) => relative(ROOT, file));
+}
+
+describe('every mutant', () => {
   it('has a name of its own', () => {
     expect(new Set(BUGS.map(({ name }) => name)).size).toBe(BUGS.length);
   });
@@ -46,7 +59,7 @@ describe('there is a mutant', () => {
   const broken = MUTANTS.flatMap(({ breaks }) => breaks.map(String));
 
   it.each([
-    ['guarantee', readFileSync(join(ROOT, 'docs/GUARANTEES.md'), 'utf8'), /(?<=^#+ )G\d+/gm],
+    ['guarantee', GUARANTEES, GUARANTEE],
     [
       'numbered invariant',
       [...readSources('code', 'src', 'test/sim').values()].join('\n'),
@@ -56,6 +69,14 @@ describe('there is a mutant', () => {
     const promises = [...new Set(text.match(pattern))];
     expect(promises).not.toEqual([]);
     expect(promises.filter((promise) => !broken.includes(promise))).toEqual([]);
+  });
+
+  it('for each guarantee that a test of CI catches', async () => {
+    expect(readFileSync(join(ROOT, '.ci/run'), 'utf8')).toMatch(/^suite .* npm test /m);
+    const files = await filesOfNpmTest();
+    const caught = MUTANTS.filter((mutant) => 'test' in mutant && files.includes(fileOfTest(mutant.test)));
+    const covered = caught.flatMap(({ breaks }) => breaks.map(String));
+    expect(GUARANTEES.match(GUARANTEE)!.filter((guarantee) => !covered.includes(guarantee))).toEqual([]);
   });
 });
 
