@@ -14,7 +14,7 @@ const WITHOUT_PROCESSES = [
 /** Of these, the ones that try every bit, step or seed. */
 const EXHAUSTIVE = [
   'src/node/wal/damage.test.ts',
-  'src/router/controller/replicas/move-steps.test.ts',
+  'src/router/controller/replicas/{move-plan,move-steps}.test.ts',
   'test/contract/store-damage.test.ts',
   'test/sim/{sim,rot,copy-turns,seats}.test.ts',
 ];
@@ -24,12 +24,21 @@ const EXHAUSTIVE = [
  */
 const WITH_FAKE_TIMERS = ['{src,lab,bench,test}/**/*.timers.test.ts'];
 const SIDE_BY_SIDE = {
-  testTimeout: 60_000,
-  hookTimeout: 60_000,
+  // These limits only detect hangs. The slowest tests take 20 s, and must pass on a busy machine that is four times slower.
+  testTimeout: 180_000,
+  hookTimeout: 180_000,
   // Half of a machine with two cores would stand still otherwise.
   maxWorkers: Math.max(2, availableParallelism() - 1),
   // A process and all imports for each file would take as long as the tests do. So a module that tests share registers no hooks.
   isolate: false,
+};
+/** CI runs only this test of the packed package. The others take minutes, and install the newest bundlers and test runners. */
+const PACKAGE_TEST = 'test/release/package.test.ts';
+const PACKED = {
+  globalSetup: ['test/release/pack.ts'],
+  testTimeout: 300_000,
+  fileParallelism: false,
+  sequence: { groupOrder: 2 },
 };
 
 /** `unit`, `timers` and `cluster` are `npm test`; docs/internals/testing.md tells of the others. */
@@ -87,13 +96,13 @@ export default defineConfig({
           sequence: { groupOrder: 3 },
         },
       },
+      { test: { ...PACKED, name: 'release', include: [PACKAGE_TEST] } },
       {
         test: {
-          name: 'release',
-          globalSetup: ['test/release/pack.ts'],
+          ...PACKED,
+          name: 'toolchains',
           include: ['test/release/**/*.test.ts'],
-          fileParallelism: false,
-          sequence: { groupOrder: 2 },
+          exclude: [PACKAGE_TEST],
         },
       },
       {

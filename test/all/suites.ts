@@ -47,6 +47,7 @@ export const SUITES: readonly Suite[] = [
     command: (seed) =>
       `npm run --silent test:damage -- --at-rest ${range(seed, 24)} --running ${range(seed, 6)} --alone ${range(seed, 12)}`,
   },
+  { name: 'toolchains', command: vitest('--project toolchains') },
   { name: 'mutants', command: vitest('--project mutants'), packages: ETCD },
   { name: 'etcd', command: vitest('--project etcd'), packages: ETCD },
   { name: 'secure', command: vitest('--project secure'), packages: ETCD },

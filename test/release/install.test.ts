@@ -1,15 +1,13 @@
 /** The quick start of the README as it stands there, in an empty project that has installed Ringkeep from git or from the tarball. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { afterAll, beforeAll, expect, inject, it, onTestFinished } from 'vitest';
 import { INSTALL_MS, makeProject, ROOT, runIn } from '../support/user-project.ts';
-
-const QUICK_START = readFileSync(join(ROOT, 'README.md'), 'utf8').split('## Quick start')[1]!;
-const block = (language: string) => QUICK_START.split(`\`\`\`${language}\n`)[1]!.split('```')[0]!;
+import { expectQuickStartToRun } from './quick-start.ts';
 
 /** A repository of the files as they are now, committed or not. */
 let clone: string;
@@ -42,13 +40,7 @@ it.each(['git', 'the tarball'])(
     const [line] = await Promise.race([once(createInterface({ input: up.stdout }), 'line'), closed]);
     const { url } = JSON.parse(line);
     expect(url).toMatch(/^ringkeep:/);
-
-    writeFileSync(join(cwd, 'users.jsonl'), '{"id":1,"name":"Alan"}\n');
-    writeFileSync(join(cwd, 'users.csv'), 'id,name\n1,Alan\n');
-    const printed = await runIn(cwd, 'env', [`RINGKEEP_URL=${url}`, 'sh', '-ec', block('sh')]);
-    expect(printed).toContain('\n{"name":"Ada"}\n');
-    writeFileSync(join(cwd, 'code.mjs'), block('js').replace(/ringkeep:\/\/[^']+/, url));
-    expect(await runIn(cwd, process.execPath, ['code.mjs'])).toContain("{ name: 'Ada' }");
+    await expectQuickStartToRun(cwd, url);
   },
 );
 

@@ -9,6 +9,7 @@ import { createInterface } from 'node:readline';
 import { afterAll, beforeAll, describe, expect, inject, it } from 'vitest';
 import { tryKeyvVersions } from '../support/keyv-versions.ts';
 import { INSTALL, INSTALL_MS, makeProject, ROOT, runIn } from '../support/user-project.ts';
+import { expectQuickStartToRun } from './quick-start.ts';
 
 const STOP_MS = 20_000;
 
@@ -47,13 +48,13 @@ describe('the packed package', () => {
     expect(paths.filter((path) => /\.test\.|\.tsbuildinfo$|\.v8$/.test(path))).toEqual([]);
   });
 
-  it('runs as `npx ringkeep` where it is installed', { timeout: 120_000 }, async () => {
+  it('runs as `npx ringkeep` where it is installed', async () => {
     expect(await run('npx', ['--no-install', '--', 'ringkeep', '--help'])).toContain('ringkeep up');
     const { version } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as { version: string };
     expect(await run(program, ['--version'])).toBe(`${version}\n`);
   });
 
-  it('has types that a strict project can use without flags', { timeout: 120_000 }, async () => {
+  it('has types that a strict project can use without flags', async () => {
     const source = [
       "import { connect, type Receipt, RingkeepError } from 'ringkeep';",
       "import { KeyvRingkeep } from 'ringkeep/keyv';",
@@ -113,12 +114,14 @@ describe('a cluster of the installed package', () => {
     clearTimeout(late);
   }, 60_000);
 
-  it('keeps what the command line writes', { timeout: 60_000 }, async () => {
+  it('runs the quick start of the README', () => expectQuickStartToRun(directory, url));
+
+  it('keeps what the command line writes', async () => {
     await run(program, ['put', 'user:1', '{"name":"Ada"}', '--url', url]);
     expect(await run(program, ['get', 'user:1', '--url', url])).toBe('{"name":"Ada"}\n');
   });
 
-  it('measures itself', { timeout: 60_000 }, async () => {
+  it('measures itself', async () => {
     const flags = [
       '--url',
       url,
@@ -138,7 +141,7 @@ describe('a cluster of the installed package', () => {
     expect(measured.steps[0]!.merged.counts.succeeded).toBeGreaterThan(0);
   });
 
-  it('serves the SDK imported by its name', { timeout: 60_000 }, async () => {
+  it('serves the SDK imported by its name', async () => {
     const source = [
       "import { connect, RingkeepError } from 'ringkeep';",
       'const db = connect(process.argv[2]);',
@@ -160,7 +163,7 @@ describe('a cluster of the installed package', () => {
     });
   });
 
-  it('serves Keyv, in both of its versions', { timeout: INSTALL_MS }, async () => {
+  it('serves Keyv, in both of its versions', async () => {
     await run('npm', [...INSTALL, 'keyv@^5.6.0', 'keyv-6@npm:keyv@^6.1.0']);
     const source = [
       "import { KeyvRingkeep } from 'ringkeep/keyv';",
@@ -183,9 +186,7 @@ describe('a cluster of the installed package', () => {
     await tryKeyvVersions(directory, url);
   });
 
-  it('serves a level database imported by its name, whose end lets the process end', {
-    timeout: 60_000,
-  }, async () => {
+  it('serves a level database imported by its name, whose end lets the process end', async () => {
     const source = [
       "import { RingkeepLevel } from 'ringkeep/level';",
       "const db = new RingkeepLevel(process.argv[2], { name: 'users', valueEncoding: 'json' });",
