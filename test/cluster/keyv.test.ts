@@ -17,7 +17,7 @@ let db: RingkeepClient;
 beforeAll(async () => {
   cluster = await sharedCluster({ partitions: 6 });
   db = connect(cluster.url, { requestTimeoutMs: 60_000 });
-}, 120_000);
+});
 afterAll(async () => {
   db?.destroy();
   await cluster?.close();

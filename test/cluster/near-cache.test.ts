@@ -7,6 +7,8 @@ import { connect } from '../../src/client/index.ts';
 import { eventually, openCluster } from '../support/cluster.ts';
 
 const MAX_STALENESS_MS = 400;
+/** Writers are paced by the readers, so that the share of hits does not depend on the machine's speed. */
+const READS_PER_WRITE = 20;
 const KEYS = ['a', 'b', 'c', 'd'];
 
 it('shows nothing in which a write is missing that was acknowledged longer ago than it may, also while leaders are killed and all nodes are paused', async () => {
@@ -17,17 +19,18 @@ it('shows nothing in which a write is missing that was acknowledged longer ago t
   /** Of each key, when its numbers were acknowledged: the nth number at n - 1. */
   const acknowledged = new Map<string, number[]>(KEYS.map((key) => [key, []]));
   let goes = true;
+  let reads = 0;
+  let unanswered = 0;
   const write = async (key: string): Promise<void> => {
     const space = writer.keyspace<number>('pages');
     const times = acknowledged.get(key)!;
     while (goes) {
       await space.put(key, times.length + 1);
       times.push(performance.now());
-      await delay(30);
+      const due = reads + READS_PER_WRITE * KEYS.length;
+      while (goes && reads < due) await delay(1);
     }
   };
-  let reads = 0;
-  let unanswered = 0;
   const read = async (key: string): Promise<void> => {
     while (goes) {
       const calledAt = performance.now();

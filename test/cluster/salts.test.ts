@@ -131,7 +131,10 @@ it('is read linearizably at copies of a hot key too, in both modes, while it is 
 
     const both = new Traffic(last, direct, [direct, routed]);
     await both.more(600, 20);
-    expect(await saltedReads(cluster)).toBeGreaterThan(before + 20);
+    await eventually(
+      'routed gets at the copies',
+      async () => (await saltedReads(cluster)) > before + 20 || null,
+    );
     // One that holds a copy.
     await cluster.node(salted.copies[0]!.node).kill();
     await both.more(300, 10);
@@ -174,10 +177,11 @@ it('says what is wrong with a command', async () => {
   expect(await failed(['salt', ''])).toContain('the key has 0 bytes');
   expect(await failed(['salt', 'k', '--keyspace', 'x'.repeat(65)])).toContain('keyspace');
   expect(await failed(['salt', 'k', '--timeout', '3000'])).toContain('no other node leads a partition');
-  expect(await failed(['salt', 'k', '--url', 'ringkeep://127.0.0.1:1'])).toContain('no cluster answers');
   // Nothing is wrong with a key that has no copies.
   expect(await ok(cluster.run(['unsalt', 'k', '--keyspace', 'named']))).toContain('it is one like any other');
   expect((await ok(cluster.run(['salt', '--help']))).replace(/\s+/g, ' ')).toContain(
     'ringkeep salt front-page --copies 2',
   );
+  await cluster.close();
+  expect(await failed(['salt', 'k', '--timeout', '1000'])).toContain('no cluster answers');
 });

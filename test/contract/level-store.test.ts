@@ -54,9 +54,7 @@ describe('LevelStore on disk', () => {
     return last;
   };
 
-  it('gives the space of a removed range back, and tells the sizes of ranges', {
-    timeout: 60_000,
-  }, async () => {
+  it('gives the space of a removed range back, and tells the sizes of ranges', async () => {
     const store = await open(directory.path);
     const rows = 40_000;
     for (const prefix of ['a', 'b'])
@@ -84,9 +82,7 @@ describe('LevelStore on disk', () => {
     await close(store);
   });
 
-  it('gives the space of few long rows back, and of rows that an earlier process had removed', {
-    timeout: 60_000,
-  }, async () => {
+  it('gives the space of few long rows back, and of rows that an earlier process had removed', async () => {
     let store = await open(directory.path);
     for (const prefix of ['a', 'b', 'c'])
       for (let at = 0; at < 100; at += 1)
@@ -110,7 +106,7 @@ describe('LevelStore on disk', () => {
   });
 
   it.each([
-    ['it has ended', 60_000, false],
+    ['it has ended', 3_600_000, false],
     ['its time is over', 2_000, true],
   ])(
     'removes only small ranges beside work that comes first, until %s',

@@ -303,7 +303,7 @@ describe('SimTopologyStore faults', () => {
     const store = simStore(9, { committed: ({ revision }) => order.push(`commit ${revision}`) });
     store.watch(({ revision }) => order.push(`watch ${revision}`));
     await cas(store, cluster);
-    await vi.waitFor(() => expect(order).toEqual(['commit 1', 'watch 1']));
+    await vi.waitFor(() => expect(order).toEqual(['commit 1', 'watch 1']), 60_000);
   });
 
   it('rolls back to a backup and forgets the calls under way', async () => {

@@ -149,7 +149,7 @@ async function expectAlive(cluster: ProcessCluster, pids: readonly number[]): Pr
   }
 }
 
-it('nonsense on any port ends its connection or call, and nothing else', async () => {
+it('nonsense on any port ends its connection or call, and nothing else', { timeout: 600_000 }, async () => {
   const cluster = await startCluster({ partitions: 4 });
   const client = connect(cluster.url);
   try {

@@ -1,23 +1,22 @@
 /** Every process dies at once under load, twice in a row, and starts again on its directory: nothing acknowledged is gone. */
-import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { Load } from '../support/generators/load.ts';
 import { eventually, startCluster } from '../support/processes.ts';
 
 const PARTITIONS = 48;
 const ROUNDS = 2;
-const LOAD_MS = 2_000;
+/** Acknowledged before each kill. */
+const WRITES = 500;
 
 it('keeps every acknowledged write when all processes are killed at once', { timeout: 300_000 }, async () => {
   const cluster = await startCluster({ partitions: PARTITIONS });
   const load = new Load({ url: cluster.url, direct: cluster.nodeAddresses, partitions: PARTITIONS });
   await load.start();
   for (let round = 1; round <= ROUNDS; round += 1) {
-    await delay(LOAD_MS);
-    const { writes } = load;
+    const before = load.writes;
+    await eventually(`${WRITES} writes`, () => load.writes >= before + WRITES || null);
     for (const process of cluster.processes) process.signal('SIGKILL');
     await Promise.all(cluster.processes.map((process) => process.kill('SIGKILL')));
-    expect(writes).toBeGreaterThan(0);
     const startedAt = performance.now();
     await cluster.start();
     await cluster.whenHealthy();

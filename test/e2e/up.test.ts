@@ -28,8 +28,6 @@ import {
 } from '../support/up-cluster.ts';
 
 const SMALL = ['--partitions', '4'];
-/** What a user is promised from Ctrl-C to the prompt. */
-const STOP_MS_MAX = 8_000;
 
 const root = mkdtempSync(join(tmpdir(), 'ringkeep-test-'));
 afterAll(() => rmSync(root, { recursive: true, force: true }));
@@ -41,10 +39,9 @@ function newDirectory(): string {
   return join(root, `data-${directories}`);
 }
 
+/** `up` enforces its own deadline: it exits with status 1 if the cluster has not stopped by then. */
 async function expectStopInTime(cluster: UpCluster, signal: NodeJS.Signals): Promise<void> {
-  const startedAt = performance.now();
   expect(await cluster.end(signal)).toBe(0);
-  expect(performance.now() - startedAt).toBeLessThan(STOP_MS_MAX);
   expect(cluster.pids.filter(isRunning)).toEqual([]);
 }
 

@@ -62,7 +62,7 @@ class Caller {
   }
 
   async hears(text: string): Promise<void> {
-    await eventually(`"${text}"`, (missing) => (this.text === text ? true : missing(this.text)), 5_000);
+    await eventually(`"${text}"`, (missing) => (this.text === text ? true : missing(this.text)));
   }
 }
 
@@ -85,7 +85,7 @@ describe('a flow', () => {
     echo.there.set({ cut: true });
     const before = echo.received;
     for (const part of ['two', 'three', 'four']) caller.socket.write(part);
-    await eventually('it to be held', () => (echo.there.held === 12 ? true : null), 5_000);
+    await eventually('it to be held', () => (echo.there.held === 12 ? true : null));
     expect(echo.received).toBe(before);
     echo.there.set(CLEAR);
     await caller.hears('onetwothreefour');
@@ -95,7 +95,7 @@ describe('a flow', () => {
   it('is cut one way only', async () => {
     echo.back.set({ cut: true });
     caller.socket.write('two');
-    await eventually('it to be heard', () => (echo.received === 6 ? true : null), 5_000);
+    await eventually('it to be heard', () => (echo.received === 6 ? true : null));
     expect(caller.text).toBe('one');
     echo.back.set(CLEAR);
     await caller.hears('onetwo');
@@ -107,13 +107,13 @@ describe('a flow', () => {
     const late = new Caller(echo.port);
     late.socket.write('late');
     caller.socket.end('end');
-    await eventually('it to be held', () => (echo.there.held === 7 ? true : null), 5_000);
+    await eventually('it to be held', () => (echo.there.held === 7 ? true : null));
     for (const socket of echo.sockets) expect(socket.readableEnded).toBe(false);
     echo.there.set(CLEAR);
     echo.back.set(CLEAR);
     await late.hears('late');
     await caller.hears('oneend');
-    await eventually('the end', () => (caller.ended ? true : null), 5_000);
+    await eventually('the end', () => (caller.ended ? true : null));
     late.socket.destroy();
   });
 
@@ -132,7 +132,7 @@ describe('a flow', () => {
     echo.there.set({ bytesPerSecond: 100_000 });
     const start = performance.now();
     caller.socket.write(Buffer.alloc(50_000, 'x'));
-    await eventually('all of it', () => (echo.received === 50_003 ? true : null), 10_000);
+    await eventually('all of it', () => (echo.received === 50_003 ? true : null));
     expect(performance.now() - start).toBeGreaterThan(400);
   });
 
@@ -144,12 +144,13 @@ describe('a flow', () => {
     expect(caller.socket.writableLength).toBeGreaterThan(16 * 1024 * 1024);
     expect(echo.there.held).toBeLessThan(1024 * 1024);
     echo.there.set(CLEAR);
-    await eventually('all of it', () => (echo.received === 32 * 1024 * 1024 + 3 ? true : null), 20_000);
+    await eventually('all of it', () => (echo.received === 32 * 1024 * 1024 + 3 ? true : null));
   });
 
   it('that is cut holds a bounded part', async () => {
     echo.there.set({ cut: true });
     caller.socket.write(Buffer.alloc(8 * 1024 * 1024, 'x'));
+    await eventually('it to be held', () => (echo.there.held > 0 ? true : null));
     await delay(300);
     expect(echo.there.held).toBeLessThan(1.2 * 1024 * 1024);
   });
@@ -158,7 +159,7 @@ describe('a flow', () => {
 describe('a proxy', () => {
   it('resets connections: both sides notice', async () => {
     expect(echo.proxy.reset()).toBe(1);
-    await eventually('the end', () => (caller.ended && echo.sockets.size === 0 ? true : null), 5_000);
+    await eventually('the end', () => (caller.ended && echo.sockets.size === 0 ? true : null));
     expect(caller.error?.code).toBe('ECONNRESET');
     const next = new Caller(echo.port);
     next.socket.write('next');
@@ -168,19 +169,19 @@ describe('a proxy', () => {
 
   it('leaves connections half open: one side notices nothing until they are mended', async () => {
     expect(echo.proxy.halfOpen()).toBe(1);
-    await eventually('the end of one side', () => (echo.sockets.size === 0 ? true : null), 5_000);
+    await eventually('the end of one side', () => (echo.sockets.size === 0 ? true : null));
     caller.socket.write('lost');
     await delay(200);
     expect(caller.ended).toBe(false);
     expect(echo.received).toBe(3);
     echo.proxy.mend();
-    await eventually('the end', () => (caller.ended ? true : null), 5_000);
+    await eventually('the end', () => (caller.ended ? true : null));
   });
 
   it('passes the end of either side on', async () => {
     for (const socket of echo.sockets) socket.end();
     await once(caller.socket, 'end');
-    await eventually('the end', () => (echo.proxy.connections === 0 ? true : null), 5_000);
+    await eventually('the end', () => (echo.proxy.connections === 0 ? true : null));
   });
 
   it('refuses what its target refuses, and forgets it', async () => {
@@ -189,7 +190,7 @@ describe('a proxy', () => {
     const port = await freePort();
     await proxy.listen(port);
     const refused = new Caller(port);
-    await eventually('the end', () => (refused.ended && proxy.connections === 0 ? true : null), 5_000);
+    await eventually('the end', () => (refused.ended && proxy.connections === 0 ? true : null));
     proxy.close();
   });
 });

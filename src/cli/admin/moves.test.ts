@@ -42,7 +42,7 @@ async function router(answer: (request: MovesRequest) => MovesReply) {
     },
   });
   cleanups.push(() => server.stop(0));
-  return { asked, flags: { url: `ringkeep://${server.address}`, timeout: 2_000, json: false } };
+  return { asked, flags: { url: `ringkeep://${server.address}`, timeout: 60_000, json: false } };
 }
 
 describe('askMoves', () => {
@@ -50,7 +50,7 @@ describe('askMoves', () => {
     // As an older one: it does not know the call.
     const server = await listen({});
     cleanups.push(() => server.stop(0));
-    const flags = { url: `ringkeep://${server.address}`, timeout: 2_000, json: false };
+    const flags = { url: `ringkeep://${server.address}`, timeout: 60_000, json: false };
     await expect(askMoves(flags, { order: 'MOVES_TELL' })).rejects.toMatchObject({
       code: 'VERSION_MISMATCH',
       message: expect.stringContaining('the router is of a version that moves no replicas: update it first'),

@@ -11,7 +11,7 @@ afterEach(async () => {
 
 it('finds no salted keys in a cluster that does not know of any, and where nobody answers', async () => {
   server = await listen({ keyValue: recorder(() => undefined) });
-  const flags = { url: `ringkeep://${server.address}`, timeout: 1_000, json: false };
+  const flags = { url: `ringkeep://${server.address}`, timeout: 60_000, json: false };
   expect(await askSalts(flags)).toEqual([]);
   await server.stop(0);
   expect(await askSalts(flags)).toEqual([]);

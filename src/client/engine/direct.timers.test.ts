@@ -264,7 +264,7 @@ describe('direct mode', () => {
     for (const session of [...n1.sessions]) session.cut();
     fixture.move('n3');
     expect(await read).toBe(1);
-  }, 15_000);
+  });
 
   it('keeps its word through a leader that dies with answers unsent', async () => {
     const fixture = started();

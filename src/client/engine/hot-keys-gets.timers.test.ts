@@ -61,7 +61,7 @@ class Fixture {
 
   client(mode: 'routed' | 'direct', options: Partial<ConnectOptions> = {}): RingkeepClient {
     const slow = { backoffMs: 60_000, backoffMsMax: 60_000, attemptMsMin: 60_000 };
-    const more = { requestTimeoutMs: 60_000, retry: slow, ...options };
+    const more = { requestTimeoutMs: 5_000, retry: slow, ...options };
     return clientFor(this.network.transport, { endpoints: ['r:1'], mode, ...more });
   }
 

@@ -57,7 +57,7 @@ function setUp(refusals = 0) {
   };
   const { transport } = new ScriptedNetwork().add(router);
   const retry = { backoffMs: 1, backoffMsMax: 5 };
-  return { router, db: clientFor(transport, 'r:1', { requestTimeoutMs: 2_000, retry }) };
+  return { router, db: clientFor(transport, 'r:1', { retry }) };
 }
 
 describe('the trace of an operation', () => {

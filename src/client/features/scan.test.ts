@@ -69,7 +69,7 @@ async function all<T>(rows: AsyncIterable<T>): Promise<T[]> {
 }
 
 describe('a scan', () => {
-  it('tells what is in its range, in order, and so do keys and counts', { timeout: 120_000 }, async () => {
+  it('tells what is in its range, in order, and so do keys and counts', async () => {
     const check = async (course: Course, bounds: Bounds): Promise<void> => {
       const model = modelFor(course, 0);
       const db = clientOf(model);
@@ -88,9 +88,7 @@ describe('a scan', () => {
     await fc.assert(fc.asyncProperty(COURSES, BOUNDS, check), { numRuns: 200 });
   });
 
-  it('meets what is there all the time once, while everything else changes', {
-    timeout: 120_000,
-  }, async () => {
+  it('meets what is there all the time once, while everything else changes', async () => {
     const check = async (course: Course): Promise<void> => {
       const model = modelFor(course, 30);
       const db = clientOf(model);
@@ -135,9 +133,7 @@ function orderProblem(rows: readonly ScannedKey[], reverse: boolean): string {
 }
 
 describe('a read view', () => {
-  it('shows one moment of a hash tag, however it is read and whatever is written', {
-    timeout: 120_000,
-  }, async () => {
+  it('shows one moment of a hash tag, however it is read and whatever is written', async () => {
     const check = async (course: Course): Promise<void> => {
       const model = modelFor(course, 40);
       const db = clientOf(model);

@@ -143,9 +143,7 @@ function problems(
 }
 
 describe('a watch', () => {
-  it('with a snapshot comes to what is there, whatever is written while it is told', {
-    timeout: 120_000,
-  }, async () => {
+  it('with a snapshot comes to what is there, whatever is written while it is told', async () => {
     const check = async (course: Course): Promise<void> => {
       const { model, db, random } = modelFor(course);
       const [told] = await Promise.all([takeAll(db, course, { snapshot: true }), writeAll(model, random)]);
@@ -178,7 +176,7 @@ describe('a watch', () => {
     expect(watch.token).not.toBe('');
   });
 
-  it('tells every change behind its beginning once', { timeout: 120_000 }, async () => {
+  it('tells every change behind its beginning once', async () => {
     const check = async (course: Course): Promise<void> => {
       const { model, db, random } = modelFor(course);
       let since: number[] = [];

@@ -298,7 +298,7 @@ describe('a log that changes while it is copied', () => {
 
 class Crash extends Error {}
 
-describe('a crash', { timeout: 120_000 }, () => {
+describe('a crash', () => {
   /**
    * Crashes a machine whose head is about to go, and then once more until it has gone. Returns what it found.
    */

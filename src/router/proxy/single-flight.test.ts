@@ -93,11 +93,11 @@ it('ends one that waits when its client cancels it, goes away, or has no time le
   for (let id = 1; id <= FLIGHTS_MAX; id += 1) other.session.send(get(id, 0));
   await sent(n1, FLIGHTS_MAX);
   one.session.send(get(21, 0));
-  one.session.send(get(22, 0, { timeLeftMs: 150 }));
   one.session.send(get(23, 0));
   other.session.send(get(24, 0));
   gone.session.send(get(25, 0));
-  await until(() => router.proxy.stats().requests === FLIGHTS_MAX + 5, 'they wait');
+  await until(() => router.proxy.stats().requests === FLIGHTS_MAX + 4, 'they wait');
+  one.session.send(get(22, 0, { timeLeftMs: 150 }));
   one.session.cancel(21);
   gone.session.close();
   await until(() => one.replies.has(21) && one.replies.has(22), 'their ends');
@@ -117,8 +117,8 @@ it('goes to the end of its clients’ time, and tells all of them a failure', as
   const client = router.client();
   for (let id = 1; id <= FLIGHTS_MAX; id += 1) client.session.send(get(id, 0));
   await sent(n1, FLIGHTS_MAX);
-  client.session.send(get(21, 0, { timeLeftMs: 20_000 }));
-  client.session.send(get(22, 0, { timeLeftMs: 3_000 }));
+  client.session.send(get(21, 0, { timeLeftMs: 60_000 }));
+  client.session.send(get(22, 0, { timeLeftMs: 15_000 }));
   await until(() => router.proxy.stats().requests === FLIGHTS_MAX + 2, 'they wait');
   answer(n1, 1);
   const { timeLeftMs } = await sent(n1, FLIGHTS_MAX + 1);

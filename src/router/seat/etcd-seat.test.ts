@@ -81,10 +81,10 @@ it('leaves the present run its store when one that has ended gets a late answer'
     answer = resolve;
   });
   const { stores } = await start(etcd);
-  await vi.waitFor(() => expect(etcd.opening).toBeNull());
+  await vi.waitFor(() => expect(etcd.opening).toBeNull(), 60_000);
   etcd.rows.delete(KEYS.controller);
   etcd.tellNews();
-  await vi.waitFor(() => expect(stores).toHaveLength(1));
+  await vi.waitFor(() => expect(stores).toHaveLength(1), 60_000);
 
   answer();
   await nextTurn();
@@ -95,10 +95,10 @@ it('leaves the present run its store when one that has ended gets a late answer'
 it('keeps out the late writes of an earlier run in the same term', async () => {
   const etcd = new MemoryEtcd();
   const { seat, stores } = await start(etcd);
-  await vi.waitFor(() => expect(stores).toHaveLength(1));
+  await vi.waitFor(() => expect(stores).toHaveLength(1), 60_000);
   const known = stores[0]!.head.text;
   await seat.whileStill(async () => {});
-  await vi.waitFor(() => expect(stores).toHaveLength(2));
+  await vi.waitFor(() => expect(stores).toHaveLength(2), 60_000);
 
   // What is on its way to etcd is conditional on that head.
   expect(etcd.rows.get(KEYS.head)!.value).not.toBe(known);

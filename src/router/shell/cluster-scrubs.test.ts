@@ -1,4 +1,4 @@
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { until as untilIn } from '../../../test/support/fixtures/wire.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import type { NodeRecord, PartitionRecord, Topology } from '../../common/topology.ts';
@@ -128,7 +128,7 @@ describe('a scrub of the cluster', () => {
     expect(told().map(({ state }) => state)).toEqual(['SCRUB_AGREED', 'SCRUB_AGREED']);
   });
 
-  it('asks again for what is undecided, and takes the third answer', { timeout: 20_000 }, async () => {
+  it('asks again for what is undecided, and takes the third answer', async () => {
     const cluster = new FakeCluster(['n1', 'n2']);
     let asked = 0;
     cluster.answers.set('n1', () => ({ state: 'SCRUB_UNDECIDED', reason: 'no answer from n3' }));
@@ -158,6 +158,9 @@ describe('a scrub of the cluster', () => {
 
   it('says that a leader speaks an earlier protocol, and goes on where that has changed in time', async () => {
     const cluster = new FakeCluster(['n1', 'n2'], { leaderlessMs: 300 });
+    // Time stands still until n2 is upgraded.
+    const now = vi.spyOn(performance, 'now').mockReturnValue(performance.now());
+    onTestFinished(() => now.mockRestore());
     const older = (): never => {
       throw new RingkeepError('VERSION_MISMATCH', 'this call is part of 2');
     };
@@ -167,6 +170,8 @@ describe('a scrub of the cluster', () => {
     await until(() => told()[0]!.reason === reason);
     expect(told()[0]!.state).toBe('SCRUB_RUNNING');
     cluster.answers.delete('n2');
+    await until(() => told()[1]!.state === 'SCRUB_AGREED');
+    now.mockRestore();
     await until(() => ended(told()));
     expect(told()).toMatchObject([{ state: 'SCRUB_UNAVAILABLE', reason }, { state: 'SCRUB_AGREED' }]);
   });
@@ -190,9 +195,7 @@ describe('a scrub of the cluster', () => {
     expect(repaired({ voters: others })).toBe(true);
   });
 
-  it('tells of damage that was met while it was under way, whoever leads at the end', {
-    timeout: 20_000,
-  }, async () => {
+  it('tells of damage that was met while it was under way, whoever leads at the end', async () => {
     const cluster = new FakeCluster(['n1', 'n2', null], { leaderlessMs: 2_000 });
     const [of0, of1, of2] = [0, 1, 2].map((partition) => ({ id: `n3-${partition}`, node: 'n3' }));
     cluster.scrubs.meetDamage(0, { id: 'before', node: 'n3' });

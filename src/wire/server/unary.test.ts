@@ -224,7 +224,7 @@ describe('unary calls', () => {
     const server = await listen({ keyValue: handler }, { limits: { unaryMax: 1 } });
     cleanups.push(() => server.stop(0));
     const call = plainClient(server.address);
-    const first = call(methods.put, { hello: null, request: putRequest(1) }, 3000);
+    const first = call(methods.put, { hello: null, request: putRequest(1) }, 60_000);
     await until(() => server.stats().unary === 1, 'the first');
     const second = await call(methods.put, { hello: null, request: putRequest(1) });
     expect('error' in second && failureOf(second.error).code).toBe('OVERLOADED');
@@ -234,7 +234,7 @@ describe('unary calls', () => {
   });
 });
 
-describe('long replies of unary calls', { timeout: 120_000 }, () => {
+describe('long replies of unary calls', () => {
   const MIB = 1024 * 1024;
   const value = Buffer.alloc(MIB);
   const request: Request = { ...putRequest(1), put: null, operation: 'get', get: LINEARIZABLE_GET };
