@@ -4,9 +4,10 @@
  */
 import { expect, it, vi } from 'vitest';
 import { asBatchReceipt } from '../../src/client/calls/batch.ts';
+import type { OperationSpec } from '../../src/client/calls/index.ts';
 import { asEntry, asReceipt, createSpec } from '../../src/client/calls/specs.ts';
 import { ClientReporter } from '../../src/client/engine/events.ts';
-import { Operation, type OperationSpec } from '../../src/client/engine/operation.ts';
+import { Operation } from '../../src/client/engine/operation.ts';
 import { RETRY_DEFAULTS } from '../../src/client/engine/retry-policy.ts';
 import { OperationRunner } from '../../src/client/engine/runner.ts';
 import { RingkeepError } from '../../src/common/errors.ts';
