@@ -1,7 +1,7 @@
 /** Questions about the cluster itself, beside its data, and the copies of hot keys. */
 
 import { RingkeepError } from '../../common/errors.ts';
-import { HOT_TOLD_MAX, SALT_COPIES_MAX } from '../../common/limits.ts';
+import { CONNECT_TIMEOUT_MS, HOT_TOLD_MAX, SALT_COPIES_MAX } from '../../common/limits.ts';
 import {
   type Connector,
   type HotFigures,
@@ -28,8 +28,8 @@ import {
 } from '../calls/index.ts';
 import type { OperationRunner } from '../engine/index.ts';
 
-/** Node names for people need no longer than this, ms. */
-const NAMES_MS = 1_000;
+/** Limits the optional lookup of node names, ms. It opens a connection of its own, and gets as long as any other. */
+const NAMES_MS = CONNECT_TIMEOUT_MS;
 const UNSALT_NAMES: ReadonlySet<string> = new Set(['keyspace', 'timeoutMs']);
 const SALT_NAMES: ReadonlySet<string> = new Set([...UNSALT_NAMES, 'copies']);
 const SALT_COUNTER_NAMES: ReadonlySet<string> = new Set([...SALT_NAMES, 'delta']);
