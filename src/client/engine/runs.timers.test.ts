@@ -156,14 +156,20 @@ describe('a run that is refused', () => {
   });
 
   it('leaves its calls the time that a burst has given it', async () => {
-    const { db, putAll, router, sent } = await setUp([silence]);
+    const step: Step = (request, apply, session) => {
+      // The run is still under way when the client adds to its time, and is refused afterwards.
+      if (shapeOf(request) === 'run 10')
+        return request.attempt === 1 ? null : refusal(request, 'VERSION_MISMATCH');
+      if (request.operation !== 'put') return apply();
+      // Late enough for the client to look for expired calls first.
+      setTimeout(() => session.reply(apply()), 100);
+      return null;
+    };
+    const { db, putAll, shapes } = await setUp(new Array<Step>(2_000).fill(step));
     const list = keys(1_100);
     // The loop that makes the calls has taken longer than a request may.
-    const calls = atOnce(() => [...putAll(), ...list.map((key) => db.get(key))], 20_000);
-    await Promise.all(calls.slice(KEYS.length));
-    await new Promise((resolve) => setTimeout(resolve, 40));
-    for (const session of router.sessions) session.reply(refusal(sent[0]!, 'OVERLOADED'));
-    await Promise.all(calls);
+    await Promise.all(atOnce(() => [...putAll(), ...list.map((key) => db.get(key))], 20_000));
+    expect(shapes().filter((shape) => shape === 'put')).toEqual(times('put'));
   });
 });
 
