@@ -7,6 +7,7 @@ import {
   type ScriptedSession,
   StoreModel,
 } from '../../../test/support/doubles/client-network.ts';
+import { useSteadyTime } from '../../../test/support/doubles/virtual-time.ts';
 import { clientFor, endOf, until } from '../../../test/support/fixtures/client-fixtures.ts';
 import type { HistoryEvent } from '../../common/history.ts';
 import { RUN_OPERATIONS_MAX, RUN_PROTOCOL } from '../../common/limits.ts';
@@ -15,6 +16,8 @@ import type { ConnectOptions } from '../api/connect-options.ts';
 import { createSpec, unexpected } from '../calls/index.ts';
 import { Operation } from './operation.ts';
 import { Gatherer } from './runs.ts';
+
+useSteadyTime();
 
 /** Returns a reply, or null if it has seen to the request itself. `apply` is what a leader would do. */
 type Step = (request: Request, apply: () => Reply, session: ScriptedSession) => Reply | null;
@@ -58,7 +61,7 @@ async function setUp(steps: Step[] = [], options: Partial<ConnectOptions> = {}, 
   return { db, model, router, sent, others, putAll, shapes: () => sent.map(shapeOf) };
 }
 
-/** The calls of one test have one deadline, however slow the machine is. */
+/** The calls of one test have one deadline, which lies `earlierMs` before the usual one. */
 function atOnce<R>(call: () => R, earlierMs = 0): R {
   const now = vi.spyOn(performance, 'now').mockReturnValue(performance.now() - earlierMs);
   onTestFinished(() => now.mockRestore());
@@ -153,14 +156,20 @@ describe('a run that is refused', () => {
   });
 
   it('leaves its calls the time that a burst has given it', async () => {
-    const { db, putAll, router, sent } = await setUp([silence]);
+    const step: Step = (request, apply, session) => {
+      // The run is still under way when the client adds to its time, and is refused afterwards.
+      if (shapeOf(request) === 'run 10')
+        return request.attempt === 1 ? null : refusal(request, 'VERSION_MISMATCH');
+      if (request.operation !== 'put') return apply();
+      // Late enough for the client to look for expired calls first.
+      setTimeout(() => session.reply(apply()), 100);
+      return null;
+    };
+    const { db, putAll, shapes } = await setUp(new Array<Step>(2_000).fill(step));
     const list = keys(1_100);
     // The loop that makes the calls has taken longer than a request may.
-    const calls = atOnce(() => [...putAll(), ...list.map((key) => db.get(key))], 20_000);
-    await Promise.all(calls.slice(KEYS.length));
-    await new Promise((resolve) => setTimeout(resolve, 40));
-    for (const session of router.sessions) session.reply(refusal(sent[0]!, 'OVERLOADED'));
-    await Promise.all(calls);
+    await Promise.all(atOnce(() => [...putAll(), ...list.map((key) => db.get(key))], 20_000));
+    expect(shapes().filter((shape) => shape === 'put')).toEqual(times('put'));
   });
 });
 
