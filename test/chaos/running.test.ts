@@ -5,7 +5,7 @@
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import type { ChaosEvent } from '../../lab/chaos/run.ts';
 import type { ChaosSummary } from '../../lab/chaos/summary.ts';
 import type { ShownStatus } from '../../src/cli/admin/status.ts';
@@ -13,6 +13,7 @@ import { connect } from '../../src/client/index.ts';
 import { startChaos } from '../support/chaos-run.ts';
 import { runCommand } from '../support/command.ts';
 import { eventually, startCluster } from '../support/processes.ts';
+import { requireLinux } from '../support/programs.ts';
 import { cleanUpAfterEach, isRunning, startUp, type UpCluster } from '../support/up-cluster.ts';
 
 const TIMEOUT_MS = 180_000;
@@ -61,9 +62,9 @@ async function stateOf(pid: number): Promise<string> {
   return /^State:\s+(\S)/m.exec(text)?.[1] ?? '';
 }
 
-const isLinux = process.platform === 'linux';
+describe('a cluster of others', () => {
+  beforeEach(requireLinux);
 
-describe.runIf(isLinux)('a cluster of others', () => {
   it('is paused, killed and flooded, keeps its guarantees and its keys, and no key of the run', {
     timeout: TIMEOUT_MS,
   }, async () => {

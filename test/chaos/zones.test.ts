@@ -11,11 +11,13 @@ import type { ChaosSummary } from '../../lab/chaos/summary.ts';
 import { startChaos } from '../support/chaos-run.ts';
 import { runCommand, runProgram } from '../support/command.ts';
 import { eventually } from '../support/processes.ts';
+import { requirePackages } from '../support/programs.ts';
 
 const TIMEOUT_MS = 600_000;
 
 /** Runs each of these faults once; all have to take effect, and nothing may be broken. */
 async function runEach(kinds: readonly string[], ...flags: string[]): Promise<ChaosSummary> {
+  requirePackages('etcd-server', 'etcd-client');
   const rounds = ['--faults', kinds.join(), '--rounds', `${kinds.length}`, '--seconds', '500', '--seed', '1'];
   const args = ['chaos', '--etcd', ...rounds, '--json', ...flags];
   const { status, stdout, stderr } = await runCommand(args, { timeoutMs: TIMEOUT_MS - 10_000 });
@@ -59,6 +61,7 @@ it('makes faults of the usual cluster in zones too', { timeout: TIMEOUT_MS }, as
 });
 
 it('leaves no etcd behind when it is killed', async () => {
+  requirePackages('etcd-server', 'procps');
   const { output, end } = await startChaos('--etcd', '--faults', 'pause', '--seconds', '600');
   const { directory } = JSON.parse(output.stderr.split('\n')[0]!) as { directory: string };
   const members = async (): Promise<string[]> => {

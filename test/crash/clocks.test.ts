@@ -4,14 +4,14 @@
  */
 import { expect } from 'vitest';
 import { CLOCK_FAULTS, clockOffsetMs } from '../../lab/chaos/faults/clocks.ts';
-import { itIf, passThrough, underLoad } from '../support/faults.ts';
+import { faultTest, passThrough, underLoad } from '../support/faults.ts';
 import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
 import { startCluster } from '../support/processes.ts';
 
 const PARTITIONS = 6;
 const missing = CLOCK_FAULTS[0]!.missing({ nodes: [] });
 
-itIf(missing, 'loses nothing while clocks jump, are wrong, or run at another rate', async () => {
+faultTest(missing, 'loses nothing while clocks jump, are wrong, or run at another rate', async () => {
   const cluster = await startCluster({ partitions: PARTITIONS });
   await underLoad(cluster, PARTITIONS, async () => {
     for (const [at, driver] of CLOCK_FAULTS.entries()) {

@@ -5,7 +5,7 @@
 import { readFile } from 'node:fs/promises';
 import { expect } from 'vitest';
 import { LIMIT_FAULTS } from '../../lab/chaos/faults/limits.ts';
-import { itIf, passThrough, underLoad } from '../support/faults.ts';
+import { faultTest, passThrough, underLoad } from '../support/faults.ts';
 import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
 import { startCluster } from '../support/processes.ts';
 
@@ -14,7 +14,7 @@ const missingOf = (kind: string): string | null =>
   LIMIT_FAULTS.find((driver) => driver.kind === kind)!.missing({ nodes: [] });
 
 for (const { kind } of LIMIT_FAULTS) {
-  itIf(missingOf(kind), `${kind}: nothing is lost`, async () => {
+  faultTest(missingOf(kind), `${kind}: nothing is lost`, async () => {
     const driver = LIMIT_FAULTS.find((one) => one.kind === kind)!;
     const cluster = await startCluster({ partitions: PARTITIONS });
     await underLoad(cluster, PARTITIONS, async () => {

@@ -8,7 +8,7 @@ import { DISK_CALL_FAULTS } from '../../lab/chaos/faults/disk-calls.ts';
 import type { FaultDriver } from '../../lab/chaos/faults/fault.ts';
 import { connect } from '../../src/client/index.ts';
 import { RingkeepError } from '../../src/common/errors.ts';
-import { itIf, passThrough, underLoad } from '../support/faults.ts';
+import { faultTest, passThrough, underLoad } from '../support/faults.ts';
 import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
 import { keysOf } from '../support/generators/load.ts';
 import { type ClusterProcess, eventually, ledBy, startCluster } from '../support/processes.ts';
@@ -30,44 +30,52 @@ async function expectUntouched(node: ClusterProcess): Promise<void> {
 }
 
 for (const kind of ['fsync-fails', 'write-fails', 'short-write']) {
-  itIf(missingOf(kind), `${kind}: the node ends by itself, and recovers what it had promised`, async () => {
+  faultTest(
+    missingOf(kind),
+    `${kind}: the node ends by itself, and recovers what it had promised`,
+    async () => {
+      const cluster = await startCluster({ partitions: PARTITIONS });
+      await underLoad(cluster, PARTITIONS, async () => {
+        for (const seed of [1, 2]) {
+          const pids = new Map(cluster.nodes.map((node) => [node.name, node.pid]));
+          let target = '';
+          const proof = await passThrough(cluster, driverOf(kind), {
+            seed,
+            holdMs: 500,
+            during: async (fault) => {
+              target = fault.target;
+              expect(cluster.node(target).running).toBe(false);
+              // A fail-stop, which says so, and no crash.
+              expect(await cluster.node(target).kill()).toBe(70);
+            },
+          });
+          expect(proof).toContain('ended by itself');
+          expect(cluster.node(target).pid).not.toBe(pids.get(target));
+        }
+      });
+      for (const node of cluster.nodes) await expectUntouched(node);
+      await expectEqualReplicas(cluster, PARTITIONS);
+    },
+  );
+}
+
+faultTest(
+  missingOf('slow-disk'),
+  'slow-disk: writes take longer, and nothing else is different',
+  async () => {
     const cluster = await startCluster({ partitions: PARTITIONS });
     await underLoad(cluster, PARTITIONS, async () => {
-      for (const seed of [1, 2]) {
-        const pids = new Map(cluster.nodes.map((node) => [node.name, node.pid]));
-        let target = '';
-        const proof = await passThrough(cluster, driverOf(kind), {
-          seed,
-          holdMs: 500,
-          during: async (fault) => {
-            target = fault.target;
-            expect(cluster.node(target).running).toBe(false);
-            // A fail-stop, which says so, and no crash.
-            expect(await cluster.node(target).kill()).toBe(70);
-          },
-        });
-        expect(proof).toContain('ended by itself');
-        expect(cluster.node(target).pid).not.toBe(pids.get(target));
-      }
+      const pids = cluster.nodes.map(({ pid }) => pid);
+      for (const seed of [1, 2])
+        expect(await passThrough(cluster, driverOf('slow-disk'), { seed })).toContain('held for');
+      expect(cluster.nodes.map(({ pid }) => pid)).toEqual(pids);
     });
     for (const node of cluster.nodes) await expectUntouched(node);
     await expectEqualReplicas(cluster, PARTITIONS);
-  });
-}
+  },
+);
 
-itIf(missingOf('slow-disk'), 'slow-disk: writes take longer, and nothing else is different', async () => {
-  const cluster = await startCluster({ partitions: PARTITIONS });
-  await underLoad(cluster, PARTITIONS, async () => {
-    const pids = cluster.nodes.map(({ pid }) => pid);
-    for (const seed of [1, 2])
-      expect(await passThrough(cluster, driverOf('slow-disk'), { seed })).toContain('held for');
-    expect(cluster.nodes.map(({ pid }) => pid)).toEqual(pids);
-  });
-  for (const node of cluster.nodes) await expectUntouched(node);
-  await expectEqualReplicas(cluster, PARTITIONS);
-});
-
-itIf(
+faultTest(
   missingOf('disk-full'),
   'disk-full: writes are refused with DISK_FULL, reads go on, and it recovers by itself',
   async () => {

@@ -6,7 +6,7 @@ import { afterEach, expect } from 'vitest';
 import { fullDiskFault, powerCutFaults } from '../../lab/chaos/faults/own-disks.ts';
 import { missingPowerDisk, missingTmpfsDisk, PowerDisk, TmpfsDisk } from '../../lab/chaos/os/mounts.ts';
 import { connect } from '../../src/client/index.ts';
-import { itIf, passThrough, underLoad } from '../support/faults.ts';
+import { faultTest, passThrough, underLoad } from '../support/faults.ts';
 import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
 import { keysOf } from '../support/generators/load.ts';
 import { eventually, ledBy, type ProcessCluster, prepareCluster } from '../support/processes.ts';
@@ -35,7 +35,7 @@ async function startOn<T extends { close(): Promise<void> }>(
   return { cluster, disks };
 }
 
-itIf(
+faultTest(
   missingPowerDisk(),
   'loses nothing acknowledged when the power of one node, and of all nodes, is cut',
   async () => {
@@ -56,7 +56,7 @@ itIf(
   },
 );
 
-itIf(
+faultTest(
   missingTmpfsDisk(),
   'refuses writes on a full file system, reads on, and recovers by itself',
   async () => {

@@ -10,7 +10,7 @@ import { afterEach, expect } from 'vitest';
 import { missingTmpfsDisk, TmpfsDisk } from '../../lab/chaos/os/mounts.ts';
 import { connect } from '../../src/client/index.ts';
 import { COPY_RESERVES, DISK_RESERVE_BYTES } from '../../src/common/limits.ts';
-import { itIf, underLoad } from '../support/faults.ts';
+import { faultTest, underLoad } from '../support/faults.ts';
 import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
 import { keysOf } from '../support/generators/load.ts';
 import { eventually, prepareCluster } from '../support/processes.ts';
@@ -28,7 +28,7 @@ afterEach(async () => {
   for (const disk of open.splice(0)) await disk.close();
 });
 
-itIf(
+faultTest(
   missingTmpfsDisk(),
   'a target that runs out of room rolls its copies back, says so, and gets them when there is room',
   async () => {

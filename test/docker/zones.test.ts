@@ -21,13 +21,11 @@ const WRITES_GO_ON_MS = 20_000;
 
 const engine = inject('engine');
 process.env.TESTCONTAINERS_RYUK_DISABLED = 'true';
-if (engine.missing === '') process.env.DOCKER_HOST = engine.host;
+process.env.DOCKER_HOST = engine.host;
 // Its ports are here, also where this is a container itself.
 if (engine.host.startsWith('unix:')) process.env.TESTCONTAINERS_HOST_OVERRIDE = '127.0.0.1';
 
-const title = `containers of deploy/compose/${engine.missing === '' ? '' : ` (skipped: ${engine.missing})`}`;
-
-describe.skipIf(engine.missing !== '')(title, () => {
+describe('containers of deploy/compose/', () => {
   const ports = new Map<string, number>();
   let removeEtcd: (() => Promise<void>) | undefined;
   let cluster: ComposeCluster;

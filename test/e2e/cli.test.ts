@@ -9,6 +9,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { ShownStatus } from '../../src/cli/admin/status.ts';
 import { eventually, type OperatedCluster, sharedCluster } from '../support/cluster.ts';
 import { type CommandResult, runCommand } from '../support/command.ts';
+import { requireLinux } from '../support/programs.ts';
 
 const PROGRAM = fileURLToPath(new URL('../../bin/ringkeep.js', import.meta.url));
 const PARTITIONS = 8;
@@ -253,7 +254,8 @@ describe('import and export', () => {
   const lines = Array.from({ length: RECORDS }, (_, number) => recordLine(number));
   const run = (args: readonly string[], input?: string) => cluster.run(args, input);
 
-  it.skipIf(process.platform !== 'linux')('an export fails if its last write does', async () => {
+  it('an export fails if its last write does', async () => {
+    requireLinux();
     ok(await run(['put', 'k', '1', '--keyspace', 'full']));
     expect(await run(['export', '/dev/full', '--keyspace', 'full'])).toMatchObject({
       status: 1,

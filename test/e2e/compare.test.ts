@@ -1,8 +1,4 @@
-/**
- * The comparison with real processes, as short as it can be: that every system that is installed is measured, and that
- * nothing is left behind. Peers that are not installed are skipped, and the test says so. How fast anything is, is not
- * looked at.
- */
+/** A smoke run of `npm run bench:compare`: every system is measured, and nothing is left behind. Speed is not asserted. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, readlinkSync, rmSync } from 'node:fs';
@@ -13,6 +9,7 @@ import { afterAll, describe, expect, it } from 'vitest';
 import type { CompareDocument } from '../../bench/compare/document.ts';
 import { runProgram } from '../support/command.ts';
 import { eventually } from '../support/processes.ts';
+import { requirePackages } from '../support/programs.ts';
 
 const PROGRAM = fileURLToPath(new URL('../../dist/bench/compare/main.js', import.meta.url));
 const TIMEOUT_MS = 150_000;
@@ -35,7 +32,8 @@ function processesIn(folder: string): string[] {
 }
 
 describe('the comparison', () => {
-  it('measures every system that is installed, skips the others, and leaves nothing behind', async () => {
+  it('measures every system, and leaves nothing behind', async () => {
+    requirePackages('etcd-server', 'nghttp2-client', 'redis-server', 'redis-tools');
     const data = join(root, 'data');
     const output = join(root, 'compare.json');
     const { status, stdout, stderr } = await runProgram(
@@ -45,19 +43,17 @@ describe('the comparison', () => {
     );
     expect(status, stderr + stdout).toBe(0);
     const document = JSON.parse(readFileSync(output, 'utf8')) as CompareDocument;
-    for (const { system, missing } of document.skipped)
-      console.log(`${system} skipped: no ${missing.join(', ')}`);
+    expect(document.skipped).toEqual([]);
     const measured = new Map<string, string[]>();
     for (const { system, name, p50, p99 } of document.measurements) {
       measured.set(system, [...(measured.get(system) ?? []), name]);
       expect(p50, `${system} ${name}`).toBeGreaterThan(0);
       expect(p99).toBeGreaterThanOrEqual(p50);
     }
-    const there = (system: string) => !document.skipped.some((skipped) => skipped.system === system);
     const shared = ['get_256', 'put_256', 'put_1024', 'put_1', 'put_at_2000'];
     expect(Object.fromEntries(measured)).toEqual({
-      ...(there('etcd') ? { etcd: shared } : {}),
-      ...(there('redis') ? { redis: ['get_256', 'set_256', 'set_wait_256', 'set_wait_64'] } : {}),
+      etcd: shared,
+      redis: ['get_256', 'set_256', 'set_wait_256', 'set_wait_64'],
       ringkeep: [
         ...shared,
         ...['routed_put_256', 'put_64', 'if_version_256', 'increment_256'],
@@ -67,10 +63,8 @@ describe('the comparison', () => {
     if (process.platform === 'linux') expect(document.idleCpuPercent?.median).toBeGreaterThan(0);
     // On a machine that is busy with other things, nothing at all may end within the second that is measured.
     const stalled = document.measurements.some(({ throughput }) => throughput === 0);
-    for (const [name, ratio] of Object.entries(document.ratios)) {
-      const peer = /_vs_(etcd|redis)/.exec(name)?.[1] ?? 'ringkeep';
-      if (!stalled || !there(peer)) expect(ratio !== null, name).toBe(there(peer));
-    }
+    if (!stalled)
+      for (const [name, ratio] of Object.entries(document.ratios)) expect(ratio, name).not.toBeNull();
     // What the tools count has happened, and what was read was right.
     for (const { system, name, errors } of document.measurements) {
       expect(errors ?? 0, `${system} ${name}`).toBe(0);
@@ -82,6 +76,7 @@ describe('the comparison', () => {
   it.each(['etcd', 'ringkeep'])(
     'leaves nothing behind when %s is interrupted while it is measured',
     async (system) => {
+      requirePackages('etcd-server', 'nghttp2-client');
       const data = join(root, `interrupted-${system}`);
       mkdirSync(data);
       const output = join(root, 'none.json');
@@ -109,11 +104,7 @@ describe('the comparison', () => {
         (missing) => (/get_256: |is skipped/.test(told) ? true : missing(told)),
         TIMEOUT_MS,
       );
-      if (told.includes('is skipped')) {
-        console.log(told.split('\n')[0]);
-        await exit;
-        return;
-      }
+      expect(told).not.toContain('is skipped');
       expect(process.platform !== 'linux' || processesIn(data).length > 0).toBe(true);
       child.kill('SIGINT');
       expect(await exit, told).toEqual([130, null]);

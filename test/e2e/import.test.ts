@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest';
 import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
 import { runCommand } from '../support/command.ts';
+import { requireLinux } from '../support/programs.ts';
 
 let cluster: OperatedCluster;
 let folder: string;
@@ -70,27 +71,25 @@ it('shows the first records in a dry run, and the columns without a key', async 
   expect([await cluster.connect().count(), readdirSync(folder)]).toEqual([0, ['input']]);
 });
 
-it.runIf(process.platform === 'linux')(
-  'takes what a named pipe brings at once, and can be interrupted while it is silent',
-  async () => {
-    execFileSync('mkfifo', [file]);
-    const program = join(import.meta.dirname, '../../bin/ringkeep.js');
-    const child = spawn(process.execPath, [program, 'import', file, '--key', 'id', '--url', cluster.url], {
-      stdio: 'ignore',
-    });
-    const pipe = await open(file, 'w');
-    onTestFinished(() => pipe.close());
-    await pipe.write('{"id":"a"}\n');
-    const db = cluster.connect();
-    await expect.poll(() => db.get('a'), { timeout: 30_000 }).toEqual({ id: 'a' });
-    child.kill('SIGINT');
-    expect(await once(child, 'exit')).toEqual([130, null]);
-    expect(await cluster.run(['import', '/dev/stdin', '--key', 'id'], 'id\nb\n')).toMatchObject({
-      status: 0,
-    });
-    expect([await db.count(), readdirSync(folder)]).toEqual([2, ['input']]);
-  },
-);
+it('takes what a named pipe brings at once, and can be interrupted while it is silent', async () => {
+  requireLinux();
+  execFileSync('mkfifo', [file]);
+  const program = join(import.meta.dirname, '../../bin/ringkeep.js');
+  const child = spawn(process.execPath, [program, 'import', file, '--key', 'id', '--url', cluster.url], {
+    stdio: 'ignore',
+  });
+  const pipe = await open(file, 'w');
+  onTestFinished(() => pipe.close());
+  await pipe.write('{"id":"a"}\n');
+  const db = cluster.connect();
+  await expect.poll(() => db.get('a'), { timeout: 30_000 }).toEqual({ id: 'a' });
+  child.kill('SIGINT');
+  expect(await once(child, 'exit')).toEqual([130, null]);
+  expect(await cluster.run(['import', '/dev/stdin', '--key', 'id'], 'id\nb\n')).toMatchObject({
+    status: 0,
+  });
+  expect([await db.count(), readdirSync(folder)]).toEqual([2, ['input']]);
+});
 
 it('a batch stores the numbers of its file, also from UTF-16', async () => {
   const lines = [

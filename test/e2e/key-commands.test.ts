@@ -1,10 +1,10 @@
 /** The commands for keys as scripts and people at a terminal meet them: what is printed, what is asked, and the status. */
-import { spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { CODEC_TAGS, type RingkeepClient } from '../../src/client/index.ts';
 import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
 import { runProgram } from '../support/command.ts';
+import { requirePackages } from '../support/programs.ts';
 
 const PROGRAM = fileURLToPath(new URL('../../bin/ringkeep.js', import.meta.url));
 
@@ -58,8 +58,8 @@ it('del and clear ask no script, and take no missing prefix for all', async () =
   expect((await there('clear', '--all')).stdout).toBe('deleted 1 key\n');
 });
 
-it('del and clear tell a person how many, and ask', async ({ skip }) => {
-  skip(spawnSync('script', ['--version']).status !== 0, 'a terminal needs `script` of util-linux');
+it('del and clear tell a person how many, and ask', async () => {
+  requirePackages('bsdutils');
   const typed = (line: string, input: string) =>
     runProgram(
       'script',

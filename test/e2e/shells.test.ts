@@ -1,11 +1,11 @@
 /** Completion and quoting in the real shells. bash and zsh are typed into, on a terminal that zsh makes; fish tells what it would offer. */
-import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { shellWord } from '../../src/cli/shared/wording.ts';
 import { runCommand, runProgram } from '../support/command.ts';
+import { requirePackages } from '../support/programs.ts';
 
 /** What is typed behind `ringkeep`, and its last word after a Tab. */
 const CASES = {
@@ -78,10 +78,8 @@ describe.each([
   ['zsh', 'from fpath', typeInto('zsh -fi', `fpath+=$PWD; ${COMPINIT}`)],
   ['fish', 'sourced', ['fish', '-c', ASK_FISH, '--']],
 ])('%s, %s', (shell, _, call) => {
-  beforeEach(({ skip }) => {
-    for (const program of [shell, call[0]!])
-      skip(spawnSync(program, ['--version']).status !== 0, `${program} is not installed`);
-  });
+  // zsh also types into bash.
+  beforeEach(() => requirePackages(shell === 'fish' ? 'fish' : 'zsh'));
 
   it('completes commands, options, choices, files and directories', async () => {
     writeFileSync(join(cwd, '_ringkeep'), (await runCommand(['completion', shell])).stdout);

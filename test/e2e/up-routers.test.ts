@@ -6,7 +6,7 @@ import { afterAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { ShownStatus } from '../../src/cli/admin/status.ts';
 import type { Plan } from '../../src/cli/upgrade/plan.ts';
 import { runCommand } from '../support/command.ts';
-import { lacksEtcd, TestEtcd } from '../support/etcd.ts';
+import { TestEtcd } from '../support/etcd.ts';
 import { eventually } from '../support/processes.ts';
 import { allGone, cleanUpAfterEach, startUp, type UpCluster } from '../support/up-cluster.ts';
 
@@ -82,7 +82,7 @@ it('runs routers that follow the first, through a restart, scale, down and the n
   expect(await ok(again, 'get', 'k', '--url', `ringkeep://${second!.address}`)).toBe('7\n');
 });
 
-describe.skipIf(lacksEtcd())('with etcd', () => {
+describe('with etcd', () => {
   it('makes all routers candidates, says when etcd is away, and takes no keys of another cluster', async () => {
     const etcd = await startEtcd(true);
     const { ca, cert, key } = etcd.tls!;

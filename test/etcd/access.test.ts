@@ -7,13 +7,13 @@ import { createServer } from 'node:tls';
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import type { RouterOptions } from '../../src/router/index.ts';
 import { runCommand } from '../support/command.ts';
-import { lacksEtcd, makeCertificates, TestEtcd } from '../support/etcd.ts';
+import { makeCertificates, TestEtcd } from '../support/etcd.ts';
 import { Site, soon } from '../support/routers.ts';
 
 const USER = { user: 'ringkeep', password: 'sesame' };
 let etcd: TestEtcd;
 
-describe.skipIf(lacksEtcd())('an etcd with TLS and users', () => {
+describe('an etcd with TLS and users', () => {
   const urlOf = (prefix: string) => `etcd://${etcd.members[0]!.address}/${prefix}`;
 
   beforeAll(async () => {

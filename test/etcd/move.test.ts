@@ -3,7 +3,7 @@ import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { runCommand } from '../support/command.ts';
-import { lacksEtcd, TestEtcd } from '../support/etcd.ts';
+import { TestEtcd } from '../support/etcd.ts';
 import { Site, soon } from '../support/routers.ts';
 
 let etcd: TestEtcd;
@@ -34,7 +34,7 @@ async function move(site: Site, at: string, to: string, ...flags: string[]) {
 const headKey = (url: string): string => `/${url.split('/').at(-1)}/store/head`;
 const headOf = (url: string): Promise<string> => etcd.ctl('get', headKey(url), '--print-value-only');
 
-describe.skipIf(lacksEtcd())('topology move', () => {
+describe('topology move', () => {
   beforeAll(async () => {
     etcd = await TestEtcd.start();
     return () => etcd.stop();

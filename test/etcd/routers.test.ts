@@ -4,7 +4,7 @@ import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { EtcdKeys } from '../../src/router/store/index.ts';
 import { grpcConnector } from '../../src/wire/dial/index.ts';
 import { EtcdClient, parseEtcdUrl, put, rangeBelow } from '../../src/wire/etcd/index.ts';
-import { lacksEtcd, TestEtcd } from '../support/etcd.ts';
+import { TestEtcd } from '../support/etcd.ts';
 import { CLIENT, Site, soon } from '../support/routers.ts';
 
 let etcd: TestEtcd;
@@ -25,7 +25,7 @@ async function epochs(site: Site, router: string): Promise<number[]> {
   return (await site.status(router)).topology!.records.map(({ epoch }) => epoch);
 }
 
-describe.skipIf(lacksEtcd())('routers with etcd', () => {
+describe('routers with etcd', () => {
   beforeAll(async () => {
     etcd = await TestEtcd.start();
     return () => etcd.stop();

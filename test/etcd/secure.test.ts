@@ -2,11 +2,11 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { issue } from '../../src/cli/certs/index.ts';
 import { certificateFiles } from '../../src/common/disk/certificate-files.ts';
-import { lacksEtcd, TestEtcd } from '../support/etcd.ts';
+import { TestEtcd } from '../support/etcd.ts';
 import { soon } from '../support/routers.ts';
 import { LOOPBACK, outcomeOf, SecureSite } from '../support/secure.ts';
 
-describe.skipIf(lacksEtcd())('a secure cluster with etcd', () => {
+describe('a secure cluster with etcd', () => {
   it('keeps its users through a takeover', async () => {
     const site = await SecureSite.prepare();
     await issue(site.certs, { role: 'etcd', name: 'e1', hosts: LOOPBACK });

@@ -8,7 +8,7 @@ import { kernelLinkFaults } from '../../lab/chaos/faults/kernel-links.ts';
 import { Namespaces } from '../../lab/chaos/os/namespaces.ts';
 import { connect } from '../../src/client/index.ts';
 import { LINEARIZABLE_GET } from '../../src/wire/protocol/reads.ts';
-import { itIf, passThrough, underLoad } from '../support/faults.ts';
+import { faultTest, passThrough, underLoad } from '../support/faults.ts';
 import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
 import { keysOf } from '../support/generators/load.ts';
 import { eventually, ledBy, type ProcessCluster, prepareCluster } from '../support/processes.ts';
@@ -39,7 +39,7 @@ async function expectNoRules(opened: Namespaces): Promise<void> {
   for (const name of NAMES) expect(await opened.rules(name)).toBe('');
 }
 
-itIf(
+faultTest(
   missing,
   'loses nothing through splits of every shape, loss and resets',
   async () => {
@@ -56,7 +56,7 @@ itIf(
   240_000,
 );
 
-itIf(
+faultTest(
   missing,
   'moves the leaderships of a node that is cut off, and the node acknowledges nothing meanwhile',
   async () => {

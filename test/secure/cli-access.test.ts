@@ -5,6 +5,7 @@ import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { issue } from '../../src/cli/certs/index.ts';
+import { requireLinux, requirePackages } from '../support/programs.ts';
 import { soon } from '../support/routers.ts';
 import { LOOPBACK, SecureSite } from '../support/secure.ts';
 import { ShellUser } from '../support/shell-user.ts';
@@ -120,7 +121,9 @@ it('exchanges a password for a token, keeps that for its owner, and revokes it a
   await ada.ok('whoami', { env: { RINGKEEP_TOKEN: given } });
 });
 
-it.runIf(process.platform === 'linux')('asks for a password without showing it', async () => {
+it('asks for a password without showing it', async () => {
+  requireLinux();
+  requirePackages('bsdutils');
   const { site, admin } = await start();
   const call = `${process.execPath} ${join(ROOT, 'bin/ringkeep.js')} user add ada`;
   const terminal = spawn('script', ['-qec', call, '/dev/null'], { env: admin.env });

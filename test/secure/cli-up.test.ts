@@ -6,7 +6,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { issue } from '../../src/cli/certs/index.ts';
 import { connect } from '../../src/client/index.ts';
 import { runProgram } from '../support/command.ts';
-import { lacksEtcd, TestEtcd } from '../support/etcd.ts';
+import { TestEtcd } from '../support/etcd.ts';
 import { soon } from '../support/routers.ts';
 import { ShellUser } from '../support/shell-user.ts';
 import { allGone, type UpReady } from '../support/up-cluster.ts';
@@ -116,7 +116,7 @@ it('leaves nothing that disturbs an open cluster on its port, even if it is kill
   await user.ok(`put a 1 --url ${plain}`);
 });
 
-it.skipIf(lacksEtcd())('keeps its topology in an etcd that has a certificate of its authority', async () => {
+it('keeps its topology in an etcd that has a certificate of its authority', async () => {
   const user = new ShellUser();
   await user.ok('certs init --dir ringkeep-data/certs');
   const files = await user.json(`certs etcd e1 --dir ${user.home}/ringkeep-data/certs`);

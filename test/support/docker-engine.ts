@@ -1,7 +1,6 @@
 /**
  * The Docker engine of the container tests: one that is there (DOCKER_HOST, or the usual socket), else one of our own by
- * scripts/docker-engine.mjs, for root where Debian's `docker.io` is installed. Without one the tests are skipped and say why; in CI
- * as root that is a failure.
+ * scripts/docker-engine.mjs, for root where Debian's `docker.io` is installed. Without one the tests fail and say why.
  * INVARIANT: an engine that was started here ends with this process, whatever happens to it.
  */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
@@ -12,12 +11,10 @@ import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import type { TestProject } from 'vitest/node';
 
-/** What the tests are told: an engine, or why there is none. */
+/** The engine that the tests use. */
 export interface EngineFound {
   /** As in DOCKER_HOST. */
   readonly host: string;
-  /** Empty with an engine. */
-  readonly missing: string;
 }
 
 declare module 'vitest' {
@@ -48,7 +45,7 @@ function answers(host: string): Promise<boolean> {
 function obstacle(): string {
   if (process.getuid?.() !== 0) return 'only root can start one';
   const installed = spawnSync('dockerd', ['--version'], { stdio: 'ignore' }).status === 0;
-  return installed ? '' : "dockerd is not installed (Debian's package is docker.io)";
+  return installed ? '' : 'dockerd was not found. Install with: sudo apt-get install docker.io';
 }
 
 async function startOwn(): Promise<{ readonly script: ChildProcess; readonly found: EngineFound }> {
@@ -59,9 +56,9 @@ async function startOwn(): Promise<{ readonly script: ChildProcess; readonly fou
   });
   const ended = once(script, 'exit').then(() => null);
   const line = await Promise.race([once(createInterface({ input: script.stdout }), 'line'), ended]);
-  if (line === null) return { script, found: { host: '', missing: said.trim() } };
+  if (line === null) throw new Error(`the Docker engine did not start: ${said.trim()}`);
   const { host } = JSON.parse(line[0] as string) as { host: string };
-  return { script, found: { host, missing: '' } };
+  return { script, found: { host } };
 }
 
 async function stopOwn(script: ChildProcess): Promise<void> {
@@ -73,28 +70,18 @@ async function stopOwn(script: ChildProcess): Promise<void> {
   clearTimeout(late);
 }
 
-function told(missing: string): EngineFound {
-  if (process.env.CI !== undefined && process.getuid?.() === 0)
-    throw new Error(`the container tests need a Docker engine: ${missing}`);
-  console.warn(`The container tests are skipped: ${missing}`);
-  return { host: '', missing };
-}
-
 /** The global set-up of the vitest project `docker`. */
 export default async function setup(project: TestProject): Promise<() => Promise<void>> {
   const { DOCKER_HOST } = process.env;
   const host = DOCKER_HOST ?? `unix://${SOCKET}`;
   const nothing = async (): Promise<void> => {};
   if ((DOCKER_HOST !== undefined || existsSync(SOCKET)) && (await answers(host))) {
-    project.provide('engine', { host, missing: '' });
+    project.provide('engine', { host });
     return nothing;
   }
   const cannot = obstacle();
-  if (cannot !== '') {
-    project.provide('engine', told(`no Docker engine answers at ${host}, and ${cannot}`));
-    return nothing;
-  }
+  if (cannot !== '') throw new Error(`no Docker engine answers at ${host}, and ${cannot}`);
   const { script, found } = await startOwn();
-  project.provide('engine', found.missing === '' ? found : told(found.missing));
+  project.provide('engine', found);
   return () => stopOwn(script);
 }

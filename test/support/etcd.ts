@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { vi } from 'vitest';
 import { freePort } from '../../lab/chaos/cluster/process.ts';
+import { requirePackages } from './programs.ts';
 
 const run = promisify(execFile);
 const MISSING = ['etcd', 'etcdctl'].filter((program) => spawnSync(program, ['--help']).error !== undefined);
@@ -34,6 +35,7 @@ export interface TlsFiles {
 
 /** Makes an authority, and a certificate of it, in a directory. */
 export async function makeCertificates(directory: string, name: string, ip = '127.0.0.1'): Promise<TlsFiles> {
+  requirePackages('openssl');
   const [ca, caKey, cert, key] = ['ca.pem', 'ca.key', 'cert.pem', 'cert.key'].map((file) =>
     join(directory, `${name}-${file}`),
   ) as [string, string, string, string];
@@ -70,6 +72,7 @@ export class TestEtcd {
 
   /** Resolves once it has a leader. `secure`: TLS, and clients show a certificate; with these files, or new ones. */
   static async start({ members = 3, secure = false as boolean | TlsFiles } = {}): Promise<TestEtcd> {
+    requirePackages('etcd-server', 'etcd-client');
     const etcd = new TestEtcd();
     if (secure) etcd.tls = secure === true ? await makeCertificates(etcd.directory, 'etcd') : secure;
     const free = async (): Promise<string> => `127.0.0.1:${await freePort()}`;

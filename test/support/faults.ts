@@ -8,19 +8,22 @@ import type { ProcessCluster } from '../../lab/chaos/cluster/process-cluster.ts'
 import type { ActiveFault, FaultDriver } from '../../lab/chaos/faults/fault.ts';
 import { createRandom } from '../../src/common/random.ts';
 import { Load, type LoadOptions } from './generators/load.ts';
+import { requireFault } from './programs.ts';
 
 /** How often a test of faults is made again after the first time. */
 export const REPEATS = Math.max(1, Number(process.env.RINGKEEP_FAULT_TIMES ?? 1)) - 1;
 
-/** `it`, or `it.skip` with the reason in its name, which the report shows. */
-export function itIf(
+/** Declares a test of a fault. It fails at once if `missing` says why the fault cannot be injected here. */
+export function faultTest(
   missing: string | null,
   name: string,
   run: () => Promise<void>,
   timeout = 120_000,
 ): void {
-  if (missing === null) it(name, { timeout, repeats: REPEATS }, run);
-  else it.skip(`${name} (${missing})`, run);
+  it(name, { timeout, repeats: REPEATS }, () => {
+    requireFault(missing);
+    return run();
+  });
 }
 
 /** What happens to a cluster. */
@@ -40,7 +43,7 @@ export async function passThrough(
 ): Promise<string> {
   const { seed = 1, holdMs = 1_500, during } = course;
   const context = { cluster, random: createRandom(seed), holdMs, partitions: 6, keyspace: '' };
-  expect(driver.missing(cluster)).toBeNull();
+  requireFault(driver.missing(cluster));
   const fault = await driver.inject(context);
   let proof: string;
   try {

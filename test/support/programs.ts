@@ -1,0 +1,59 @@
+/** The system programs that the long suites need. A test that lacks one fails with the command that installs it; it is never skipped. */
+import { findProgram } from '../../lab/chaos/os/tools.ts';
+
+/** Programs by the Debian package that has them. */
+const PACKAGES = {
+  'etcd-server': ['etcd'],
+  'etcd-client': ['etcdctl'],
+  openssl: ['openssl'],
+  strace: ['strace'],
+  faketime: ['faketime'],
+  'util-linux': ['prlimit', 'unshare'],
+  mount: ['mount', 'umount', 'losetup'],
+  procps: ['ps'],
+  bsdutils: ['script'],
+  nftables: ['nft'],
+  iproute2: ['ip'],
+  e2fsprogs: ['mkfs.ext4'],
+  'perl-base': ['perl'],
+  zsh: ['zsh'],
+  fish: ['fish'],
+  'redis-server': ['redis-server'],
+  'redis-tools': ['redis-benchmark'],
+  'nghttp2-client': ['h2load'],
+  'docker.io': ['dockerd'],
+} as const;
+
+export type Package = keyof typeof PACKAGES;
+
+const isInstalled = (program: string): boolean => findProgram(program) !== null;
+
+/** Returns which programs of these packages are missing, and how to install them; null if none is. */
+export function missingPackages(packages: readonly Package[], has = isInstalled): string | null {
+  const missing = packages.filter((name) => !PACKAGES[name].every((program) => has(program)));
+  if (missing.length === 0) return null;
+  const programs = missing.flatMap((name) => PACKAGES[name].filter((program) => !has(program)));
+  return `not found: ${programs.join(', ')}. Install with: sudo apt-get install ${missing.join(' ')}`;
+}
+
+/** Throws the install command if a program of these packages is missing. */
+export function requirePackages(...packages: Package[]): void {
+  const missing = missingPackages(packages);
+  if (missing !== null) throw new Error(missing);
+}
+
+/** Throws if a fault cannot be injected here. `reason` is the result of its `missing`; the programs that it names get an install command. */
+export function requireFault(reason: string | null): void {
+  if (reason === null) return;
+  const words = reason.replace('libfaketime', 'faketime').split(' ');
+  const named = (Object.keys(PACKAGES) as Package[]).filter((name) =>
+    PACKAGES[name].some((program) => words.includes(program)),
+  );
+  const advice = named.length === 0 ? '' : `. Install with: sudo apt-get install ${named.join(' ')}`;
+  throw new Error(`the fault cannot be injected: ${reason}${advice}`);
+}
+
+/** Throws on other systems than Linux. */
+export function requireLinux(): void {
+  if (process.platform !== 'linux') throw new Error('this test needs Linux');
+}
