@@ -20,7 +20,7 @@ import { HOT, SPREAD } from './workload/index.ts';
 /** Nodes that may join. */
 const SPARES = 2;
 /** All replicas have to be equal within this after the load has ended, ms. */
-const EQUAL_MS = 10_000;
+const EQUAL_MS = 60_000;
 
 const MIB = 1024 * 1024;
 /**

@@ -1,20 +1,21 @@
 /**
- * A node that was cut off and is about 100 MB behind holds what the others hold 10 s after the network is whole again, and the
- * replicas are equal by hash; measured on real processes behind the proxies of their links.
+ * A node that was cut off and is 100 MB behind catches up, and the replicas are then equal by hash. test/sim/deadlines.test.ts bounds
+ * the time that it takes on virtual time.
  */
 import { expect, it, onTestFinished } from 'vitest';
-import { equalReplicas } from '../../lab/chaos/compare-replicas.ts';
 import { connect } from '../../src/client/index.ts';
+import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
 import { eventually, startCluster } from '../support/processes.ts';
 
 const PARTITIONS = 6;
 const VALUE_BYTES = 64 * 1024;
 const BEHIND_BYTES = 100_000_000;
-const EQUAL_MS = 10_000;
+/** Only detects a hang. */
+const CATCH_UP_MS = 180_000;
 /** Writes at a time: a client takes a bounded number of bytes. */
 const TOGETHER = 100;
 
-it('is equal to the others within 10 s of a heal, 100 MB behind', { timeout: 300_000 }, async () => {
+it('catches up after a split in which it missed 100 MB', { timeout: 600_000 }, async () => {
   const cluster = await startCluster({ partitions: PARTITIONS, links: true });
   const client = connect(cluster.url);
   onTestFinished(() => client.destroy());
@@ -44,14 +45,14 @@ it('is equal to the others within 10 s of a heal, 100 MB behind', { timeout: 300
   });
 
   cluster.links!.heal();
-  const healed = performance.now();
-  await eventually('what it lacked is applied', async (not) => {
-    const now = await appliedOn(lonely.name);
-    const late = [...ahead].filter(([partition, index]) => (now.get(partition) ?? 0) < index);
-    return late.length === 0 ? true : not(`${late.length} partitions are behind`);
-  });
-  expect(await equalReplicas(cluster, PARTITIONS, EQUAL_MS)).toEqual([]);
-  const ms = performance.now() - healed;
-  console.log(`${count} values of ${VALUE_BYTES} bytes behind: equal ${Math.round(ms)} ms after the heal`);
-  expect(ms).toBeLessThan(EQUAL_MS);
+  await eventually(
+    'what it lacked is applied',
+    async (not) => {
+      const now = await appliedOn(lonely.name);
+      const late = [...ahead].filter(([partition, index]) => (now.get(partition) ?? 0) < index);
+      return late.length === 0 ? true : not(`${late.length} partitions are behind`);
+    },
+    CATCH_UP_MS,
+  );
+  await expectEqualReplicas(cluster, PARTITIONS);
 });

@@ -1,6 +1,6 @@
 /**
  * `ringkeep chaos --etcd`: every fault that has bounds takes effect on three zones with a real etcd, and the bounds are met; faults of
- * the usual cluster work there too. Outages are short, and bounds on time are wide: docs/CHAOS.md has the figures at full size.
+ * the usual cluster work there too. Outages are short. test/sim/takeovers.test.ts and deadlines.test.ts assert the times.
  */
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -14,6 +14,8 @@ import { eventually } from '../support/processes.ts';
 import { requirePackages } from '../support/programs.ts';
 
 const TIMEOUT_MS = 600_000;
+/** Makes every bound on time 10 s or more, so that it only detects a hang. */
+const SLACK = ['--slack', '10'];
 
 /** Runs each of these faults once; all have to take effect, and nothing may be broken. */
 async function runEach(kinds: readonly string[], ...flags: string[]): Promise<ChaosSummary> {
@@ -37,7 +39,7 @@ it('meets the bounds of every loss, and reports them', { timeout: TIMEOUT_MS }, 
   onTestFinished(() => rm(directory, { recursive: true, force: true }));
   const file = join(directory, 'chaos.html');
   const kinds = ZONE_DRIVERS.map(({ kind }) => kind);
-  const flags = ['--clients', '12', '--outage-seconds', '6', '--slack', '3', '--html', file];
+  const flags = ['--clients', '12', '--outage-seconds', '6', ...SLACK, '--html', file];
   const { bounds = [], rulings } = await runEach(kinds, ...flags);
   expect(new Set(bounds.map(({ kind }) => kind))).toEqual(new Set(kinds));
   const held = rulings.filter(({ result }) => result === 'held').map(({ guarantee }) => guarantee);
@@ -50,7 +52,7 @@ it('meets the bounds of every loss, and reports them', { timeout: TIMEOUT_MS }, 
 });
 
 it('has a client at each router that it kills, however few there are', { timeout: TIMEOUT_MS }, async () => {
-  const { faults } = await runEach(['router-dies', 'controller-dies'], '--clients', '3', '--slack', '3');
+  const { faults } = await runEach(['router-dies', 'controller-dies'], '--clients', '3', ...SLACK);
   for (const { proof } of faults) expect(proof).toMatch(/with [1-9]\d* connections of clients/);
 });
 

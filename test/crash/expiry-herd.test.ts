@@ -1,79 +1,77 @@
 /**
- * Very many values that expire at the same moment, beside other load: they go within a stated time, and nobody else waits for them
- * for long. Prints what it has seen.
+ * 20,000 values that expire at the same moment are all removed, and no other write fails meanwhile. test/sim/deadlines.test.ts bounds
+ * the delays on virtual time.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
-import { connect, type RingkeepClient } from '../../src/client/index.ts';
-import { startCluster } from '../support/processes.ts';
+import { connect, type RingkeepClient, type RingkeepError } from '../../src/client/index.ts';
+import { eventually, HEALTHY_MS, startCluster } from '../support/processes.ts';
 
 const PARTITIONS = 4;
 const VALUES = 20_000;
 const TTL_MS = 12_000;
-/** Values that one partition ends in a second at least, on a busy machine too. */
-const ENDED_PER_SECOND = 250;
-const STALL_MS = 1_500;
-const SAMPLE = 1_000;
+const KEYS_PER_CALL = 1_000;
 
-/** Writes in the background until it is told to stop; returns how long each took, ms. */
-async function writeMeanwhile(client: RingkeepClient, stop: AbortSignal): Promise<number[]> {
-  const times: number[] = [];
+/** Writes other keys until `stop` is aborted. Resolves with the errors. */
+async function writeMeanwhile(client: RingkeepClient, stop: AbortSignal): Promise<string[]> {
+  const errors: string[] = [];
   for (let turn = 0; !stop.aborted; turn += 1) {
-    const calledAt = performance.now();
-    await client.put(`other-${turn % 64}`, turn);
-    times.push(performance.now() - calledAt);
+    await client.put(`other-${turn % 64}`, turn).catch((error) => errors.push(describeError(error)));
     await delay(5);
   }
-  return times.toSorted((a, b) => a - b);
+  return errors;
 }
 
-it('a herd of expiries goes steadily, and stalls no partition', { timeout: 180_000 }, async () => {
-  const cluster = await startCluster({ partitions: PARTITIONS });
-  const client = connect(cluster.url);
-  onTestFinished(() => client.destroy());
-  const startedAt = performance.now();
-  const entries = Array.from({ length: VALUES }, (_, at) => [`herd-${at}`, at] as const);
-  // All at one moment: what is written later gets so much less.
-  for (let from = 0; from < VALUES; from += 1_000) {
-    const ttlMs = Math.max(1, Math.round(TTL_MS - (performance.now() - startedAt)));
-    const results = await client.putMany(entries.slice(from, from + 1_000), { ttlMs });
-    expect(results.every(({ ok }) => ok)).toBe(true);
-  }
-  expect(performance.now() - startedAt).toBeLessThan(TTL_MS);
-  await delay(TTL_MS - (performance.now() - startedAt));
+function describeError({ code, outcome, message }: RingkeepError): string {
+  return `${code} ${outcome}: ${message}`;
+}
 
+it('removes a herd of expired values, and fails no other write', { timeout: 300_000 }, async () => {
+  const cluster = await startCluster({ partitions: PARTITIONS });
+  const client = connect(cluster.url, { requestTimeoutMs: HEALTHY_MS });
+  onTestFinished(() => client.destroy());
+  const batches = Array.from({ length: VALUES / KEYS_PER_CALL }, (_, batch) =>
+    Array.from({ length: KEYS_PER_CALL }, (_, at) => `herd-${batch}-${at}`),
+  );
+  const dueAt = performance.now() + TTL_MS;
+  for (const keys of batches) {
+    // Later batches get a shorter time to live. On a slow machine the last ones expire at once.
+    const ttlMs = Math.max(1, Math.round(dueAt - performance.now()));
+    const results = await client.putMany(
+      keys.map((key) => [key, 1] as const),
+      { ttlMs },
+    );
+    const errors = results.flatMap((result) => (result.ok ? [] : [describeError(result.error)]));
+    expect([...new Set(errors)], `${errors.length} puts failed`).toEqual([]);
+  }
+  await delay(Math.max(0, dueAt - performance.now()));
+
+  const whenGone = (keys: readonly string[]) =>
+    eventually('the removal of expired values', async (missing) => {
+      const left = (await client.getMany(keys)).filter((value) => value !== undefined);
+      return left.length === 0 || missing(`${left.length} are left`);
+    });
   const stop = new AbortController();
   const writes = writeMeanwhile(client, stop.signal);
-  const dueAt = performance.now();
-  // The last of them: looking at all of them all the time would be the heaviest load of all.
-  let watched = entries.map(([key]) => key);
-  while (watched.length > 0 && performance.now() - dueAt < 120_000) {
-    const sample = watched.slice(-SAMPLE);
-    const held = await client.getMany(sample);
-    const rest = sample.filter((_, index) => held[index] !== undefined);
-    watched = [...watched.slice(0, -SAMPLE), ...rest];
-    if (rest.length > 0) await delay(50);
+  try {
+    // One batch at a time: polling all keys would be a heavier load than their expiry.
+    for (const keys of batches.toReversed()) await whenGone(keys);
+  } finally {
+    stop.abort();
   }
-  const latenessMs = performance.now() - dueAt;
-  stop.abort();
-  const times = await writes;
-  const at = (share: number): string => times[Math.floor((times.length - 1) * share)]!.toFixed(1);
-  console.log(
-    `${VALUES} values gone ${latenessMs.toFixed(0)} ms after their time; ${times.length} writes meanwhile: ` +
-      `p50 ${at(0.5)} ms, p99 ${at(0.99)} ms, max ${at(1)} ms`,
-  );
-  expect(watched).toEqual([]);
-  expect(latenessMs).toBeLessThan((VALUES / PARTITIONS / ENDED_PER_SECOND) * 1_000);
-  expect(times.at(-1)).toBeLessThan(STALL_MS);
-  // What is gone stays gone, at every level.
+  expect(await writes).toEqual([]);
+
+  // What is gone stays gone, at every level. A stale read may show the state of up to 900 ms ago.
   await delay(1_000);
-  const gone = entries.slice(0, 500).map(([key]) => key);
   for (const options of [
     { read: 'quorum' },
     { read: 'session' },
     { read: 'stale', maxStalenessMs: 900 },
   ] as const) {
-    const again = await client.getMany(gone, options);
-    expect(again.every((value) => value === undefined)).toBe(true);
+    const values = await client.getMany(batches[0]!, options);
+    expect(
+      values.filter((value) => value !== undefined),
+      options.read,
+    ).toEqual([]);
   }
 });

@@ -12,8 +12,6 @@ const KILLS = Number(process.env.RINGKEEP_KILLS ?? 10);
 const PARTITIONS = 48;
 /** Between health and the next kill, so that the victim leads under load. */
 const BETWEEN_KILLS_MS = 500;
-/** Liveness: the goal is 4 s. */
-const FAILOVER_MS = 15_000;
 
 /** Waits for a write of a later epoch on each of the partitions; returns ms since `killedAt` for each of them. */
 async function failovers(load: Load, before: Topology, affected: readonly number[], killedAt: number) {
@@ -24,10 +22,8 @@ async function failovers(load: Load, before: Topology, affected: readonly number
     if (receipt.epoch <= epochs.get(receipt.partition)! || !waiting.delete(receipt.partition)) return;
     times.push(at - killedAt);
   };
-  await eventually(
-    'writes on every partition after a kill',
-    (missing) => (waiting.size === 0 ? true : missing(`none on ${[...waiting].join(', ')}`)),
-    FAILOVER_MS,
+  await eventually('writes on every partition after a kill', (missing) =>
+    waiting.size === 0 ? true : missing(`none on ${[...waiting].join(', ')}`),
   );
   load.onAck = () => {};
   return times;

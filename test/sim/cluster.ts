@@ -76,6 +76,8 @@ export interface ClusterShape {
 export interface ClusterNumbers {
   readonly core?: Partial<NodeCoreOptions>;
   readonly moves?: Partial<MoveSettings>;
+  /** Gives the controllers the timeouts of production, for tests of deadlines. */
+  readonly hasProductionTimeouts?: boolean;
 }
 
 /** Default acknowledgements of clusters: of a third of the seeds each. */
@@ -170,7 +172,7 @@ export class Cluster {
   constructor(world: World, shape: ClusterShape, numbers: ClusterNumbers = {}) {
     this.numbers = numbers;
     this.world = world;
-    this.floorMs = world.pick([60, 150, 300, 700]);
+    this.floorMs = numbers.hasProductionTimeouts ? SUSPECT_FLOOR_MS : world.pick([60, 150, 300, 700]);
     this.shape = shape;
     this.calm = {
       delayMsMin: 0.2,
@@ -408,7 +410,7 @@ export class Cluster {
     const bootstrap = { initialNodes, partitions, replicationFactor, ack, moves };
     // Mostly quicker than in production, so that a run sees many failovers; sometimes hasty, so that they are needless.
     const { floorMs } = this;
-    const options = {
+    const drawn = {
       detector: {
         floorMs,
         disconnectMs: world.between(10, 200),
@@ -434,6 +436,7 @@ export class Cluster {
       storeRetryMs: world.between(50, 500),
       restAfterMs: world.between(30, 300),
     };
+    const options = this.numbers.hasProductionTimeouts ? {} : drawn;
     const leasing = etcd && { etcd, checks: new SeatChecks(world, etcd) };
     const protocolMax = () => this.versions.startController(etcd !== null || shape.controllers === 1);
     const around = { world, control, store, leasing, bootstrap, options, protocolMax };

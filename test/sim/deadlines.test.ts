@@ -1,0 +1,159 @@
+/**
+ * The deadlines that docs/CHAOS.md states, on virtual time and with the timeouts of production. They bound the waits that the protocol
+ * causes: processors and links are infinitely fast here. `ringkeep chaos` and bench/ measure real machines.
+ */
+import { describe, expect, it } from 'vitest';
+import * as limits from '../../src/common/limits.ts';
+import { LINEARIZABLE_GET } from '../../src/wire/protocol/reads.ts';
+import { Bench, told } from '../support/fixtures/sim-bench.ts';
+import type { Wish } from './checks/client-checks.ts';
+import { DEFAULT_READ, SINGLE, type WorkloadClient } from './clients/workload.ts';
+import { Cluster, drawShape } from './cluster.ts';
+import type { SimNode } from './servers/sim-node.ts';
+import { World } from './world.ts';
+
+const SEEDS = [1, 2, 4];
+/** A router hears of a new leader at once. A direct client may first wait for its attempt at the old one to time out. */
+const WRITE_MS_MAX = { routed: 2_000, direct: 3_000 };
+const PRODUCTION = {
+  hasProductionTimeouts: true,
+  core: {
+    appendEntriesMax: limits.APPEND_ENTRIES_MAX,
+    appendBytesTarget: limits.MESSAGE_BYTES_TARGET,
+    checkpointBytes: limits.CHECKPOINT_BYTES,
+    walRetentionBytes: limits.WAL_RETENTION_BYTES,
+    logCacheBytes: limits.LOG_CACHE_BYTES,
+    scrubIntervalMs: limits.SCRUB_INTERVAL_MS,
+  },
+};
+const SHAPE = {
+  ...{ nodes: 3, spares: 0, zones: 3, partitions: 1, replicationFactor: 3 },
+  ...{ controllers: 1, datagrams: false, sessionWindowMs: 600_000 },
+};
+const OPERATION = { ack: 'quorum', condition: null, ttlMs: 0, ...DEFAULT_READ, ...SINGLE } as const;
+
+/** A formed cluster, and a client with the production engine that has written one key. */
+class Scene {
+  readonly cluster: Cluster;
+  private readonly client: WorkloadClient;
+
+  constructor(seed: number, mode: 'direct' | 'routed', shape = {}) {
+    const world = new World(seed);
+    this.cluster = new Cluster(world, drawShape(world, { ...SHAPE, ...shape }), PRODUCTION);
+    for (const each of [...this.cluster.nodes, ...this.cluster.controllers]) each.start();
+    world.run(8_000);
+    this.client = this.cluster.addClient('u1', 0, mode === 'routed', true);
+    const key = this.cluster.workload.keys[0]!;
+    this.longestWait({ ...OPERATION, kind: 'put', key }, 100);
+    world.run(world.now + 1_000);
+  }
+
+  get leader(): SimNode {
+    return this.cluster.nodes.find(({ id }) => id === this.cluster.invariants.record(0)!.leader!.node)!;
+  }
+
+  /** Repeats an operation for `durationMs`, and returns the longest time that one took. Each has to succeed. */
+  longestWait(wish: Wish, durationMs: number): number {
+    const { world } = this.cluster;
+    let longestMs = 0;
+    for (const end = world.now + durationMs; world.now < end; world.run(world.now + 10)) {
+      const startedAt = world.now;
+      const results: boolean[] = [];
+      this.client.run(wish, (succeeded) => results.push(succeeded));
+      world.run(world.now + 10_000, () => results.length > 0);
+      expect(results).toEqual([true]);
+      longestMs = Math.max(longestMs, world.now - startedAt);
+    }
+    return longestMs;
+  }
+
+  /** Writes another key than the one that is read. */
+  longestWrite(): number {
+    return this.longestWait({ ...OPERATION, kind: 'put', key: this.cluster.workload.keys[1]! }, 4_000);
+  }
+
+  longestRead(level: Wish['level']): number {
+    return this.longestWait({ ...OPERATION, kind: 'get', key: this.cluster.workload.keys[0]!, level }, 4_000);
+  }
+}
+
+const LOSSES = {
+  'cut off': ({ cluster, leader }: Scene): void => {
+    for (const { id } of [...cluster.nodes, ...cluster.controllers, ...cluster.routers]) {
+      if (id === leader.id) continue;
+      cluster.network.cut(id, leader.id);
+      cluster.network.cut(leader.id, id);
+    }
+  },
+  paused: ({ leader }: Scene): void => leader.pause(),
+};
+
+describe.each(SEEDS)('seed %i', (seed) => {
+  describe.each(['direct', 'routed'] as const)('a %s client', (mode) => {
+    describe.each(Object.entries(LOSSES))('whose leader is %s', (_, lose) => {
+      it(`waits at most ${WRITE_MS_MAX[mode]} ms for a write`, () => {
+        const scene = new Scene(seed, mode);
+        const { leader } = scene;
+        lose(scene);
+        expect(scene.longestWrite()).toBeLessThanOrEqual(WRITE_MS_MAX[mode]);
+        expect(scene.leader).not.toBe(leader);
+      });
+
+      it.each(['quorum', 'stale'] as const)('waits at most 200 ms for a %s read of an idle key', (level) => {
+        const scene = new Scene(seed, mode);
+        lose(scene);
+        expect(scene.longestRead(level)).toBeLessThanOrEqual(200);
+      });
+    });
+  });
+
+  it.each([0, 1])('a write takes at most 1 s when router %i of two is killed', (index) => {
+    const scene = new Scene(seed, 'routed', { controllers: 2, leaseMs: 2_000 });
+    scene.cluster.controllers[index]!.crash();
+    expect(scene.longestWrite()).toBeLessThanOrEqual(1_000);
+  });
+});
+
+/** Writes `count` keys at the leader, `together` at a time. `ttlOf` returns the time to live of the next ones. */
+function load(bench: Bench, count: number, together: number, value: string, ttlOf = () => 0): string[] {
+  const keys = Array.from({ length: count }, (_, at) => `key-${at}`);
+  for (let from = 0; from < count; from += together) {
+    const writes = keys
+      .slice(from, from + together)
+      .map((key) => bench.startPut(value, bench.leader, ttlOf(), key));
+    bench.until('the writes', () => writes.every(({ reply }) => reply !== null));
+    expect(new Set(writes.map(({ reply }) => told(reply!)))).toEqual(new Set(['receipt']));
+  }
+  return keys;
+}
+
+// Partitions catch up independently, so this is 100 MB over the six partitions of a chaos run.
+it('a follower that is 17 MB behind catches up within 10 s', () => {
+  const bench = new Bench(3, 1, PRODUCTION);
+  const [away] = bench.followers as [SimNode];
+  bench.isolate(away);
+  const before = bench.lastIndex(away);
+  load(bench, 260, 1, 'x'.repeat(64 * 1024));
+  expect(bench.lastIndex(away)).toBe(before);
+  const target = bench.decided(bench.leader);
+  bench.cluster.network.heal();
+  bench.until('the follower to catch up', () => bench.decided(away) >= target, 10_000);
+});
+
+it('a partition removes 250 expired values a second or more, and no write waits 500 ms for that', () => {
+  const count = 1_000;
+  const bench = new Bench(3, 1, PRODUCTION);
+  const dueAt = bench.now + 30_000;
+  const keys = load(bench, count, 1, 'v', () => Math.round(dueAt - bench.now));
+  expect(bench.read(bench.leader, LINEARIZABLE_GET, keys[0])).toBe('v');
+  bench.run(dueAt - bench.now);
+  while (bench.now < dueAt + (count / 250) * 1_000) {
+    const write = bench.startPut('other');
+    bench.until('another write', () => write.reply !== null, 500);
+    expect(told(write.reply!)).toBe('receipt');
+    bench.run(50);
+  }
+  const reads = keys.map((key) => bench.ask(bench.leader, { key: Buffer.from(key) }));
+  bench.until('the reads', () => reads.every(({ reply }) => reply !== null));
+  expect(new Set(reads.map(({ reply }) => told(reply!)))).toEqual(new Set(['absent']));
+});
