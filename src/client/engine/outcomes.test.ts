@@ -1,6 +1,6 @@
 /**
  * How operations end (G5, G4): every rule of outcomes, retries and sessions, against a server that a test
- * scripts request by request. Timeouts are short, but nothing is asserted about speed.
+ * scripts request by request. Time is virtual.
  */
 import { describe, expect, it } from 'vitest';
 import {
@@ -65,6 +65,19 @@ describe('the outcome of a write', () => {
     const { db, writes } = setUp([noQuorum]);
     expect(await endOf(db.put('k', 1))).toBe('NO_QUORUM not_applied');
     expect(writes.length).toBeGreaterThan(2);
+  });
+
+  it.each<[string, Step]>([
+    ['refuses', noQuorum],
+    ['is silent', 'drop'],
+  ])('is known by the deadline, as that of a read is, if the server %s', async (_, step) => {
+    const { db } = setUp([step], { requestTimeoutMs: 10_000 });
+    const startedAt = performance.now();
+    await Promise.all([
+      errorOf(db.put('k', 1, { timeoutMs: 300 })),
+      errorOf(db.get('k', { timeoutMs: 300 })),
+    ]);
+    expect(performance.now() - startedAt).toBeLessThan(350);
   });
 
   it('is unknown if one attempt was lost, whatever the later ones said', async () => {

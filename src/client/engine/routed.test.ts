@@ -86,6 +86,8 @@ describe('routed mode', () => {
     expect(error.message).toContain('scripted end');
     expect(await endOf(db.get('k'))).toBe('UNAVAILABLE not_applied');
     expect(await endOf(db.ready({ timeoutMs: 60 }))).toBe('UNAVAILABLE not_applied');
+    // Virtual time: each of the three calls has ended by its deadline.
+    expect(performance.now()).toBeLessThan(3 * 70);
   });
 
   it.each(['VERSION_MISMATCH', 'WRONG_CLUSTER'] as const)('ends at once with %s', async (code) => {
