@@ -1,16 +1,18 @@
 /**
  * Clients that send without reading, and clients that flood without regard for credit, against eight ordinary ones:
- * memory stays bounded (G9), the ordinary ones keep their share, and what is refused says so and is not applied.
+ * memory stays bounded (G9), no ordinary operation fails, and what is refused says so and is not applied.
+ * src/wire/server/admission.test.ts checks each client's share, and `npm run bench:overload` measures the throughput that is left.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
-import { afterEach, expect, it } from 'vitest';
+import { afterEach, beforeEach, expect, it } from 'vitest';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { type FloodReport, LARGE_KEY } from '../support/flood.ts';
-import { type ProcessCluster, startCluster } from '../support/processes.ts';
+import { eventually, HEALTHY_MS, type ProcessCluster, startCluster } from '../support/processes.ts';
+import { requireLinux } from '../support/programs.ts';
 
 const LOADER = pathToFileURL(join(import.meta.dirname, '../support/typescript-loader.mjs')).href;
 const FLOOD = join(import.meta.dirname, '../support/flood.ts');
@@ -18,19 +20,18 @@ const PARTITIONS = 12;
 const CLIENTS = 8;
 /** Operations that an ordinary client has open. */
 const LANES = 4;
-/** Windows of measuring without the flood, half of them before it and half after it, and with it. */
-const QUIET_WINDOWS = 8;
-const LOUD_WINDOWS = 8;
-const WINDOW_MS = 1_000;
-const ROUNDS_MAX = 3;
-/** Starts and ends do not count: code that runs for the first time is slow, and what was taken before has to be done. */
-const SETTLE_MS = 4_000;
+/** A flood lasts at least this long, so that unbounded buffers would pass the memory limit. */
+const FLOOD_MS = 12_000;
+/** Rounds that each lane has to complete during a flood. */
+const ROUNDS = 10;
 const SAMPLE_MS = 50;
 const ANONYMOUS_BYTES_MAX = 400 * 1024 * 1024;
 const TEST_MS = 240_000;
 
-const linux = process.platform === 'linux';
 const children = new Set<ChildProcess>();
+
+// Anonymous memory is read from /proc.
+beforeEach(requireLinux);
 
 afterEach(() => {
   for (const child of children) child.kill('SIGKILL');
@@ -42,6 +43,7 @@ class FloodProcess {
   readonly #child: ChildProcess;
   #text = '';
   readonly #ended: Promise<void>;
+  /** Resolves once the flood has an effect. */
   readonly flooding: Promise<void>;
 
   constructor(mode: 'unread' | 'greedy', address: string) {
@@ -104,24 +106,28 @@ class MemoryWatch {
 class OrdinaryClients {
   readonly #clients: RingkeepClient[];
   #running = true;
-  #done = 0;
+  /** Rounds of a put and a get that each lane has completed. */
+  readonly #rounds = new Map<string, number>();
   readonly failures: Record<string, number> = {};
   readonly #lanes: Promise<void>[];
 
   constructor(cluster: ProcessCluster) {
-    this.#clients = Array.from({ length: CLIENTS }, () => connect(cluster.url));
+    this.#clients = Array.from({ length: CLIENTS }, () =>
+      connect(cluster.url, { requestTimeoutMs: HEALTHY_MS }),
+    );
     this.#lanes = this.#clients.flatMap((client, c) =>
       Array.from({ length: LANES }, (_, lane) => this.#run(client, `ordinary ${c} ${lane}`)),
     );
   }
 
   async #run(client: RingkeepClient, key: string): Promise<void> {
+    this.#rounds.set(key, 0);
     for (let count = 1; this.#running; count += 1) {
       try {
         await client.put(key, count);
         const found = await client.get(key);
         if (found !== count) throw new Error(`read ${found} after writing ${count}`);
-        this.#done += 2;
+        this.#rounds.set(key, (this.#rounds.get(key) ?? 0) + 1);
       } catch (error) {
         const name = (error as { code?: string }).code ?? String(error);
         this.failures[name] = (this.failures[name] ?? 0) + 1;
@@ -129,17 +135,15 @@ class OrdinaryClients {
     }
   }
 
-  /** Operations per second in each of so many windows, after a moment that does not count. */
-  async windows(count: number): Promise<number[]> {
-    await delay(SETTLE_MS);
-    const rates: number[] = [];
-    for (let n = 0; n < count; n += 1) {
-      const before = this.#done;
-      const startedAt = performance.now();
-      await delay(WINDOW_MS);
-      rates.push(Math.round(((this.#done - before) * 1_000) / (performance.now() - startedAt)));
-    }
-    return rates;
+  /** Resolves once every lane has completed `ROUNDS` more rounds. */
+  async whenServed(): Promise<void> {
+    const before = new Map(this.#rounds);
+    await eventually('progress of every ordinary client', (missing) => {
+      const late = [...this.#rounds].filter(([key, rounds]) => rounds < before.get(key)! + ROUNDS);
+      return (
+        late.length === 0 || missing(`${late.length} lanes are behind: ${JSON.stringify(this.failures)}`)
+      );
+    });
   }
 
   async stop(): Promise<void> {
@@ -149,85 +153,48 @@ class OrdinaryClients {
   }
 }
 
-function median(values: readonly number[]): number {
-  return [...values].sort((a, b) => a - b)[Math.floor(values.length / 2)]!;
-}
-
-interface Outcome {
-  readonly without: number;
-  readonly during: number;
-  readonly reports: readonly FloodReport[];
-}
-
-/** Throughput alone, then beside floods of the router and of a node, then alone again: operations per second. */
-async function round(
-  mode: 'unread' | 'greedy',
-  cluster: ProcessCluster,
-  clients: OrdinaryClients,
-): Promise<Outcome> {
-  const quiet = await clients.windows(QUIET_WINDOWS / 2);
-  const floods = [cluster.router, cluster.nodes[0]!].map(({ address }) => new FloodProcess(mode, address));
-  await Promise.all(floods.map(({ flooding }) => flooding));
-  const loud = await clients.windows(LOUD_WINDOWS);
-  const reports = await Promise.all(floods.map((flood) => flood.stop()));
-  quiet.push(...(await clients.windows(QUIET_WINDOWS / 2)));
-  const [without, during] = [median(quiet), median(loud)];
-  console.log(
-    `overload by ${mode}: ${without} operations/s without (${quiet.join(' ')}), ${during} with it (${loud.join(' ')})\n` +
-      reports.map(({ sent, answers }) => `  sent ${sent}: ${JSON.stringify(answers)}`).join('\n'),
-  );
-  return { without, during, reports };
-}
-
-/**
- * Rounds until one leaves the ordinary clients half of their throughput: other programs of the machine may slow one down,
- * what the flood does to them would show in each.
- */
-async function flooded(mode: 'unread' | 'greedy', cluster: ProcessCluster): Promise<Outcome> {
+/** Floods the router and a node beside ordinary clients, and checks their results and the servers' memory. */
+async function flooded(mode: 'unread' | 'greedy', cluster: ProcessCluster): Promise<FloodReport[]> {
   const memory = new MemoryWatch(cluster);
   const clients = new OrdinaryClients(cluster);
-  const reports: FloodReport[] = [];
-  let outcome: Outcome;
-  let rounds = 0;
-  do {
-    outcome = await round(mode, cluster, clients);
-    reports.push(...outcome.reports);
-    rounds += 1;
-  } while (outcome.during < outcome.without / 2 && rounds < ROUNDS_MAX);
-  await clients.stop();
-  await memory.stop();
-  const mebibytes = [...memory.highest].map(([name, bytes]) => `${name} ${Math.round(bytes / 2 ** 20)}`);
-  console.log(`anonymous MiB at most: ${mebibytes.join(', ')}`);
+  let reports: FloodReport[];
+  try {
+    await clients.whenServed();
+    const floods = [cluster.router, cluster.nodes[0]!].map(({ address }) => new FloodProcess(mode, address));
+    await Promise.all(floods.map(({ flooding }) => flooding));
+    await delay(FLOOD_MS);
+    await clients.whenServed();
+    reports = await Promise.all(floods.map((flood) => flood.stop()));
+    await clients.whenServed();
+  } finally {
+    await clients.stop();
+    await memory.stop();
+  }
   expect(clients.failures).toEqual({});
   for (const [name, bytes] of memory.highest) {
     expect(bytes, `anonymous bytes of ${name}`).toBeLessThanOrEqual(ANONYMOUS_BYTES_MAX);
   }
-  return { ...outcome, reports };
+  return reports;
 }
 
-if (!linux)
-  console.warn('overload: skipped, because anonymous memory is read from /proc, which only Linux has');
-
-it.skipIf(!linux)(
-  'a client that does not read costs bounded memory, and others keep half of their throughput',
+it(
+  'a client that does not read costs bounded memory, and others are served',
   async () => {
     const cluster = await startCluster({ partitions: PARTITIONS });
     const client = connect(cluster.url, { codec: 'bytes' });
     await client.put(LARGE_KEY, Buffer.alloc(1024 * 1024, 1));
     client.destroy();
-    const { without, during } = await flooded('unread', cluster);
-    expect(during).toBeGreaterThanOrEqual(without / 2);
+    await flooded('unread', cluster);
   },
   TEST_MS,
 );
 
-it.skipIf(!linux)(
+it(
   'a client that floods is refused what is beyond its share, with nothing of that applied',
   async () => {
     const cluster = await startCluster({ partitions: PARTITIONS });
     const pids = cluster.processes.map(({ pid }) => pid);
-    const { without, during, reports } = await flooded('greedy', cluster);
-    expect(during).toBeGreaterThanOrEqual(without / 2);
+    const reports = await flooded('greedy', cluster);
     const client = connect(cluster.url, { requestTimeoutMs: 60_000 });
     for (const { answers, uncertain, withoutRetryAfter, refusedKeys } of reports) {
       expect({ uncertain, withoutRetryAfter }).toEqual({ uncertain: 0, withoutRetryAfter: 0 });

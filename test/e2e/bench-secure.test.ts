@@ -49,6 +49,7 @@ it('measures a running one as a user who is no administrator', { timeout: TIMEOU
 
 it.each([
   ['secure', /p50 of one put at a time, routed +\d/],
+  ['overload', /slow-reader +\d/],
   ['neighbours', /wrong passwords a second +\d+ +\d/],
 ])(
   'bench:%s measures to its last row, and leaves nothing behind',

@@ -3,11 +3,12 @@
  * inside. `node --import typescript-loader.mjs flood.ts unread|greedy ADDRESS PARTITIONS`.
  * `unread` sends reads of large values and never reads an answer. `greedy` sends puts without regard for credit, for
  * retry-after, or for anything but the transport's flow control; it counts what it is told.
+ * It prints `flooding` once it has begun, which for `greedy` is after the first refusal.
  * Ends when its stdin does, with one line of JSON: `FloodReport`.
  */
 import { randomBytes } from 'node:crypto';
 import { connect as connectHttp2 } from 'node:http2';
-import { setPriority } from 'node:os';
+import { setTimeout as delay } from 'node:timers/promises';
 import { Client, credentials } from '@grpc/grpc-js';
 import { partitionOf } from '../../src/common/hash.ts';
 import { methods } from '../../src/wire/codecs/services.ts';
@@ -89,7 +90,9 @@ class Flood {
       this.#sent += requests.length;
       write({ requests }, next);
     };
-    write({ hello: makeHello({ role: 'client', clientId }) }, next);
+    // Begins at the welcome: on a busy machine, making the first message could hold the hello back until the server gives up.
+    call.once('data', () => next());
+    write({ hello: makeHello({ role: 'client', clientId }) }, () => {});
   }
 
   #take({ replies, failure }: ServerMessage): void {
@@ -201,11 +204,17 @@ function unread(address: string): void {
 }
 
 async function main([mode = '', address = '', partitions = '']: readonly string[]): Promise<void> {
-  // Stands for a machine of its own: what is to be seen is the servers' share, not that of the processor.
-  setPriority(19);
   const flood = new Flood(address);
   if (mode === 'unread') for (let n = 0; n < 4; n += 1) unread(address);
-  else await greedy(flood, address, Number(partitions));
+  else {
+    await greedy(flood, address, Number(partitions));
+    const { answers } = flood.report;
+    while (answers.OVERLOADED === undefined) {
+      if (Object.keys(answers).some((answer) => answer.startsWith('ended')))
+        throw new Error(`the stream to ${address} ended before any refusal: ${JSON.stringify(answers)}`);
+      await delay(50);
+    }
+  }
   process.stdout.write('flooding\n');
   process.stdin.resume();
   process.stdin.on('end', () =>

@@ -5,14 +5,7 @@ import { fileURLToPath } from 'node:url';
 import { RingkeepError } from '#src/common/errors.ts';
 import type { ChaosCluster } from '../cluster/index.ts';
 import { type AbuseReport, ACCESS_VARIABLE } from './abusive-client.ts';
-import {
-  type AbuseFacts,
-  type ActiveFault,
-  ANYWHERE,
-  type FaultContext,
-  type FaultDriver,
-  pick,
-} from './fault.ts';
+import { type AbuseFacts, type ActiveFault, ANYWHERE, type FaultDriver, pick } from './fault.ts';
 
 const PROGRAM = fileURLToPath(new URL('./abusive-client.js', import.meta.url));
 /** The client has the lowest priority: on a busy machine, one turn of its loop takes seconds. */
@@ -56,14 +49,22 @@ function ending(child: ChildProcess): () => Promise<AbuseFacts | null> {
   };
 }
 
-/** Starts one, towards the router or a node. */
-function start(context: FaultContext<ChaosCluster>, mode: string): ActiveFault {
-  const { cluster, random, partitions, keyspace } = context;
-  // Floods go where every leader is reached from.
-  const server = mode === 'flood' ? cluster.router : pick(random, cluster.processes);
+/** Where an abusive client goes, and how it signs in. */
+export interface AbuseTarget {
+  readonly server: { readonly name: string; readonly address: string };
+  readonly partitions: number;
+  readonly keyspace: string;
+  readonly access: ChaosCluster['access'];
+}
+
+/** Starts an abusive client. `mode` is the kind of its fault. It runs until `undo`, or until this process ends. */
+export function startAbusiveClient(
+  mode: string,
+  { server, partitions, keyspace, access }: AbuseTarget,
+): ActiveFault {
   const child = spawn(process.execPath, [PROGRAM, mode, server.address, `${partitions}`, keyspace], {
     stdio: ['pipe', 'pipe', 'ignore'],
-    env: { ...process.env, [ACCESS_VARIABLE]: JSON.stringify(cluster.access) },
+    env: { ...process.env, [ACCESS_VARIABLE]: JSON.stringify(access) },
   });
   child.stdin!.on('error', () => {});
   const confirmed = lineOf<{ text: string }>(child, 'effect', EFFECT_MS).then(({ text }) => text);
@@ -86,7 +87,11 @@ function clientFault(mode: string, text: string): FaultDriver<ChaosCluster> {
     family: 'clients',
     text,
     missing: ANYWHERE,
-    inject: (context) => Promise.resolve(start(context, mode)),
+    inject: async ({ cluster, random, partitions, keyspace }) => {
+      // Floods go where every leader is reached from.
+      const server = mode === 'flood' ? cluster.router : pick(random, cluster.processes);
+      return startAbusiveClient(mode, { server, partitions, keyspace, access: cluster.access });
+    },
   };
 }
 

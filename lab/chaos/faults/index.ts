@@ -1,5 +1,6 @@
 /** What is done to a cluster: fault.ts says what a fault is, drivers.ts lists all kinds. */
 export { LONG_KEY } from './abusive-client.ts';
+export { startAbusiveClient } from './clients.ts';
 export { DRIVERS, RUNNING_DRIVERS, ZONE_DRIVERS } from './drivers.ts';
 export {
   type AbuseFacts,

@@ -1,0 +1,109 @@
+/**
+ * `npm run bench:overload`: the throughput that eight ordinary clients keep beside a client that floods the router, or reads no replies.
+ * docs/BENCHMARKS.md has the method.
+ * INVARIANT: a run counts only if no operation of an ordinary client has failed.
+ */
+import { Command } from 'commander';
+import { LONG_KEY, startAbusiveClient } from '#lab/chaos/faults/index.ts';
+import { aligned } from '#lab/report/index.ts';
+import { count } from '#src/cli/shared/index.ts';
+import { connect } from '#src/client/index.ts';
+import { RingkeepError } from '#src/common/errors.ts';
+import { VALUE_BYTES_MAX } from '#src/common/limits.ts';
+import { formatAddress, parseClusterUrl } from '#src/wire/dial/index.ts';
+import { decimal } from '../options.ts';
+import { type Spread, spreadOf, spreadText } from '../report/spread.ts';
+import type { Circumstances } from '../servers/machine.ts';
+import { orderOf, runStudy, type Size, Testbed } from '../study/index.ts';
+
+const NEIGHBOURS = ['nobody', 'flood', 'slow-reader'] as const;
+type Neighbour = (typeof NEIGHBOURS)[number];
+
+interface Flags {
+  readonly rounds: number;
+  readonly seconds: number;
+  readonly quick: boolean;
+}
+
+interface Result {
+  readonly neighbour: Neighbour;
+  /** Operations per second of the ordinary clients. */
+  readonly throughput: Spread;
+}
+
+interface OverloadDocument extends Circumstances {
+  readonly seconds: number;
+  readonly results: readonly Result[];
+}
+
+const SIZE: Size = { records: 1_000, valueBytes: 100, partitions: 12, nodes: 3, inFlight: 32, clients: 8 };
+const PUT_SHARE = 0.5;
+
+/** Writes the value that a slow reader asks for. */
+async function writeLongValue(url: string): Promise<void> {
+  const client = connect(url, { codec: 'bytes' });
+  try {
+    await client.put(LONG_KEY, Buffer.alloc(VALUE_BYTES_MAX, 1));
+  } finally {
+    client.destroy();
+  }
+}
+
+/** Resolves with the operations per second of the ordinary clients beside a neighbour. */
+async function measure(testbed: Testbed, neighbour: Neighbour): Promise<number> {
+  const server = { name: 'router', address: formatAddress(parseClusterUrl(testbed.cluster.url)[0]!) };
+  const target = { server, partitions: SIZE.partitions, keyspace: '', access: {} };
+  const abuser = neighbour === 'nobody' ? null : startAbusiveClient(neighbour, target);
+  try {
+    const { failures, throughput } = await testbed.run(SIZE, PUT_SHARE, { mode: 'routed' });
+    if (failures[0] !== undefined)
+      throw new RingkeepError(
+        'UNAVAILABLE',
+        `an operation beside ${neighbour} has failed: ${failures[0].code}`,
+      );
+    return throughput;
+  } finally {
+    await abuser?.undo();
+  }
+}
+
+function resultsText(results: readonly Result[]): string {
+  const alone = results[0]!.throughput.median;
+  const rows = results.map(({ neighbour, throughput }) => [
+    neighbour,
+    spreadText(throughput, (value) => value.toFixed(0)),
+    `${((100 * throughput.median) / alone).toFixed(0)} %`,
+  ]);
+  return aligned([['beside', 'operations/s', 'of the throughput alone'], ...rows]).join('\n');
+}
+
+const command = new Command()
+  .description('measure ordinary clients beside one that floods, and one that reads no replies')
+  .option('--rounds <n>', 'runs beside each neighbour', count(1, 100), 5)
+  .option('--seconds <n>', 'of each run', decimal(600), 8)
+  .option('--quick', 'a try: one short round', false);
+
+await runStudy<Flags, OverloadDocument>({
+  name: 'overload',
+  command,
+  quick: { rounds: 1, seconds: 1 },
+  suffix: ({ quick }) => (quick ? '-quick' : ''),
+  async run({ rounds, seconds }, context, output) {
+    const pace = { seconds, warmUpSeconds: seconds / 2, processes: 1 };
+    const testbed = await Testbed.open(SIZE, { ...context, pace });
+    try {
+      await testbed.load(SIZE);
+      await writeLongValue(testbed.cluster.url);
+      const runs = new Map<Neighbour, number[]>(NEIGHBOURS.map((neighbour) => [neighbour, []]));
+      for (let round = 1; round <= rounds; round += 1) {
+        context.say(`round ${round} of ${rounds}`);
+        for (const neighbour of orderOf(NEIGHBOURS, round))
+          runs.get(neighbour)!.push(await measure(testbed, neighbour));
+      }
+      const results = [...runs].map(([neighbour, all]) => ({ neighbour, throughput: spreadOf(all) }));
+      await output.publish({ ...output.circumstances(), seconds, results }, resultsText(results));
+    } finally {
+      await testbed.close();
+    }
+  },
+});
