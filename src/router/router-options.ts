@@ -51,6 +51,8 @@ export interface RouterOptions {
   /** Times of the controller, for tests and experiments. */
   readonly controller?: Partial<Omit<ControllerOptions, 'bootstrap'>>;
   readonly limits?: Partial<ProxyLimits>;
+  /** The credit of each stream of requests; default: STREAM_IN_FLIGHT_MAX. Tests lower it so that a flood is certain to be refused. */
+  readonly streamInFlightMax?: number;
   readonly surroundings?: RouterSurroundings;
 }
 

@@ -446,6 +446,7 @@ class Router {
         protocolMax,
         ...this.#desk.identity(),
       }),
+      limits: { inFlightMax: this.#options.streamInFlightMax ?? limits.STREAM_IN_FLIGHT_MAX },
       services: this.#options.surroundings?.intercept(services) ?? services,
     });
   }

@@ -10,7 +10,7 @@ import type { ChaosEvent } from '../../lab/chaos/run.ts';
 import type { ChaosSummary } from '../../lab/chaos/summary.ts';
 import type { ShownStatus } from '../../src/cli/admin/status.ts';
 import { connect } from '../../src/client/index.ts';
-import { startChaos } from '../support/chaos-run.ts';
+import { forceFloodRefusal, startChaos } from '../support/chaos-run.ts';
 import { runCommand } from '../support/command.ts';
 import { eventually, startCluster } from '../support/processes.ts';
 import { requireLinux } from '../support/programs.ts';
@@ -68,6 +68,7 @@ describe('a cluster of others', () => {
   it('is paused, killed and flooded, keeps its guarantees and its keys, and no key of the run', {
     timeout: TIMEOUT_MS,
   }, async () => {
+    forceFloodRefusal();
     const up = await clusterOfOthers();
     const before = await rowsOf(up);
     expect(before.size).toBe(USERS.length + 1);
@@ -93,9 +94,7 @@ describe('a cluster of others', () => {
       expect(results.get(guarantee), guarantee).toBe('held');
     expect(new Set(summary.kinds.map(({ kind }) => kind))).toEqual(new Set(['pause', 'kill', 'flood']));
     expect(summary.totals.rounds).toBe(4);
-    // How fast this machine is decides whether a flood of one client has to be refused; G9 has needed one that was.
-    for (const { kind, proof, problem } of summary.faults)
-      if (kind !== 'flood') expect(proof, `${kind}: ${problem}`).not.toBe('');
+    for (const { kind, proof, problem } of summary.faults) expect(proof, `${kind}: ${problem}`).not.toBe('');
     expect(summary.totals.operations).toBeGreaterThan(1_000);
     expect(summary.rulings.find(({ guarantee }) => guarantee === 'recovery')?.reason).toContain('equal');
     const started = eventsOf(stderr).find(({ event }) => event === 'started');
@@ -143,6 +142,7 @@ describe('a cluster of others', () => {
   });
 
   it('is left in good order when the run is interrupted', { timeout: TIMEOUT_MS }, async () => {
+    forceFloodRefusal();
     const up = await clusterOfOthers();
     const before = await rowsOf(up);
     const { output, end } = await startChaos('--url', up.ready.url, '--seconds', '600');

@@ -4,11 +4,13 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { prepareProcesses } from '../../lab/chaos/cluster/index.ts';
 import type { ChaosSummary } from '../../lab/chaos/summary.ts';
+import { forceFloodRefusal } from '../support/chaos-run.ts';
 import { runCommand } from '../support/command.ts';
 
 const TIMEOUT_MS = 180_000;
 
 it('keeps its promises while certificates are renewed', { timeout: TIMEOUT_MS }, async () => {
+  forceFloodRefusal();
   const { status, stdout, stderr } = await runCommand(
     [
       'chaos',

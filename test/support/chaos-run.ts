@@ -1,11 +1,20 @@
-/** `ringkeep chaos` in the background, for tests that interrupt it. */
+/** Support for tests of `ringkeep chaos`: a run in the background, and routers that refuse floods. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
-import { onTestFinished } from 'vitest';
+import { onTestFinished, vi } from 'vitest';
 import { eventually } from './processes.ts';
 
 const PROGRAM = fileURLToPath(new URL('../../bin/ringkeep.js', import.meta.url));
+
+/**
+ * Gives the routers that this test starts from now on a credit of 64 requests per stream. One message of a flood has more than twice
+ * as many, so it is refused however fast the machine is.
+ */
+export function forceFloodRefusal(): void {
+  vi.stubEnv('RINGKEEP_STREAM_IN_FLIGHT_MAX', '64');
+  onTestFinished(() => void vi.unstubAllEnvs());
+}
 
 /** A run that is under way. */
 export interface BackgroundRun {

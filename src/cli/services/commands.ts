@@ -13,6 +13,7 @@ import {
   PROTOCOL_MAX,
   PROTOCOL_MIN,
   REPLICATION_FACTOR_MAX,
+  STREAM_IN_FLIGHT_MAX,
   VALUE_BYTES_CEILING,
 } from '../../common/limits.ts';
 import { LOG_LEVELS, type Log } from '../../common/log.ts';
@@ -54,7 +55,9 @@ interface NodeFlags extends ServiceFlags, Pick<NodeOptions, CommonName | SizeNam
   readonly join?: readonly string[];
 }
 
-interface RouterFlags extends ServiceFlags, Pick<RouterOptions, CommonName | ShapeName | 'topology'> {
+interface RouterFlags
+  extends ServiceFlags,
+    Pick<RouterOptions, CommonName | ShapeName | 'topology' | 'streamInFlightMax'> {
   readonly data?: string;
   readonly ack?: Ack;
   readonly etcdCa?: string;
@@ -189,6 +192,12 @@ export function addRouterCommand(program: Command, done: SetStatus): void {
     .option('--partitions <n>', 'partitions of a new cluster', count(1, PARTITIONS_MAX))
     .option('--replication-factor <n>', 'nodes that hold each partition', count(1, REPLICATION_FACTOR_MAX))
     .addOption(newClusterAckOption())
+    // For tests only: the SDK's watches count on the default credit.
+    .addOption(
+      fromEnv('--stream-in-flight-max <n>', 'credit of each stream of requests', 'STREAM_IN_FLIGHT_MAX')
+        .argParser(count(1, STREAM_IN_FLIGHT_MAX))
+        .hideHelp(),
+    )
     .addHelpText(
       'after',
       '\nExample:\n  ringkeep router --data /var/lib/ringkeep-router --listen 10.0.0.9:7400 \\\n' +
