@@ -1,17 +1,15 @@
 /**
- * The fault `rolling-upgrade` of lab/chaos/faults/upgrades.ts: all processes go to the protocol version before and back, one after the
- * other, under load at all three acknowledgement levels, and wherever it is broken off, every process ends up at the present version.
+ * Clusters with mixed protocol versions: an interrupted `rolling-upgrade` fault, and scrubs between versions. test/chaos/drivers.test.ts
+ * runs the whole fault, and test/e2e/upgrade.test.ts upgrades released builds under load.
  */
 import { expect, it, onTestFinished } from 'vitest';
-import { UPGRADE_FAULTS } from '../../lab/chaos/faults/upgrades.ts';
+import { EARLIER_PROTOCOLS, UPGRADE_FAULTS } from '../../lab/chaos/faults/upgrades.ts';
 import type { ShownScrubs } from '../../src/cli/admin/scrub.ts';
 import { connect } from '../../src/client/index.ts';
 import { PROTOCOL_MAX } from '../../src/common/limits.ts';
 import { createRandom } from '../../src/common/random.ts';
 import { runCommand } from '../support/command.ts';
 import { makeValues } from '../support/damage.ts';
-import { passThrough, underLoad } from '../support/faults.ts';
-import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
 import {
   eventually,
   ledBy,
@@ -29,39 +27,22 @@ async function expectPresent(cluster: ProcessCluster): Promise<void> {
   for (const process of cluster.processes) expect(await cluster.protocolOf(process)).toBe(PROTOCOL_MAX);
 }
 
-it('goes to the version before and back without an error', { timeout: TIMEOUT_MS }, async () => {
-  const cluster = await startCluster({ partitions: PARTITIONS });
-  const acks = ['leader', 'quorum', 'all'] as const;
-  const load = await underLoad(
-    cluster,
-    PARTITIONS,
-    async () => {
-      const proof = await passThrough(cluster, upgrade!);
-      expect(proof).toContain(`each has spoken ${PROTOCOL_MAX - 1}, and ${PROTOCOL_MAX} again: router`);
-      await expectPresent(cluster);
-    },
-    { acks, requestTimeoutMs: 60_000 },
-  );
-  expect([...load.failures, ...load.readFailures]).toEqual([]);
-  await expectEqualReplicas(cluster, PARTITIONS);
-  // What is started from here on is as it was before.
-  await cluster.node('n1').kill('SIGKILL');
-  await cluster.start();
-  await cluster.whenHealthy();
-  await expectPresent(cluster);
-});
-
 it('leaves every process at the present version when it is broken off', { timeout: TIMEOUT_MS }, async () => {
   const cluster = await startCluster({ partitions: PARTITIONS });
   const random = createRandom(1);
   const context = { cluster, random, holdMs: 60_000, partitions: PARTITIONS, keyspace: '' };
   const fault = await upgrade!.inject(context);
-  await eventually('a node of the version before', async (missing) => {
+  await eventually('a node of an earlier version', async (missing) => {
     const found = await cluster.protocolOf(cluster.node('n2')).catch(() => 0);
-    return found === PROTOCOL_MAX - 1 ? true : missing(`${found}`);
+    return EARLIER_PROTOCOLS.includes(found) ? true : missing(`${found}`);
   });
   await fault.undo();
   await expect(fault.confirmed).rejects.toMatchObject({ code: 'CANCELLED' });
+  await expectPresent(cluster);
+  // A later start does not get the earlier version either.
+  await cluster.node('n1').kill('SIGKILL');
+  await cluster.start();
+  await cluster.whenHealthy();
   await expectPresent(cluster);
 });
 

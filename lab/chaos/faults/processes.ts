@@ -172,7 +172,8 @@ const rolling: FaultDriver = {
       await lane.catch(() => {});
       await Promise.all(cluster.nodes.filter(({ running }) => !running).map((node) => node.start()));
     };
-    return { target: 'all nodes in turn', cutOff: [], confirmed: lane, undo };
+    const lastsMs = cluster.nodes.length * STEP_MS;
+    return { target: 'all nodes in turn', cutOff: [], confirmed: lane, lastsMs, undo };
   },
 };
 

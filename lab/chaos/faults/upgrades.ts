@@ -1,15 +1,17 @@
 /**
- * Rolling upgrades: all processes go back to the protocol version before one after the other, and forward again, as in
+ * Rolling upgrades: all processes go back to an earlier protocol version one after the other, and forward again, as in
  * docs/UPGRADES.md. Meanwhile the cluster is mixed in most of the ways in which it can be.
  * INVARIANT: when it is over every process speaks the present version, or is not running and will when it is started.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '#src/common/errors.ts';
-import { PROTOCOL_MAX } from '#src/common/limits.ts';
+import { FRAMES_PROTOCOL, PROTOCOL_MAX } from '#src/common/limits.ts';
 import { type ClusterProcess, eventually, type ProcessCluster, STEP_MS } from '../cluster/index.ts';
-import { ANYWHERE, type FaultDriver } from './fault.ts';
+import { ANYWHERE, type FaultDriver, pick } from './fault.ts';
 
-const EARLIER = PROTOCOL_MAX - 1;
+/** The versions that a fault draws from: the last one without frames, runs and rest, and the previous one. */
+export const EARLIER_PROTOCOLS: readonly number[] = [FRAMES_PROTOCOL - 1, PROTOCOL_MAX - 1];
+
 const CONFIRM_MS = 10_000;
 const STARTS_MAX = 3;
 
@@ -38,19 +40,19 @@ class RollingUpgrade {
   }
 
   /** Goes there and back, or as far as it comes; resolves with what has shown it. */
-  async run(holdMs: number): Promise<string> {
+  async run(earlier: number, holdMs: number): Promise<string> {
     const { routers, nodes } = this.#cluster;
     try {
-      for (const process of [...routers, ...nodes]) await this.#move(process, EARLIER);
+      for (const process of [...routers, ...nodes]) await this.#move(process, earlier);
       await delay(holdMs);
       for (const process of [...nodes, ...routers]) await this.#move(process, PROTOCOL_MAX);
     } catch (error) {
       const moved = [...this.#pids].filter(([, pids]) => pids.length > 1).map(([name]) => name);
       if (!(error instanceof RingkeepError) || error.code !== 'NOT_READY' || moved.length === 0) throw error;
-      return `${EARLIER} was spoken by ${moved.join(', ')}; then: ${error.message}`;
+      return `${earlier} was spoken by ${moved.join(', ')}; then: ${error.message}`;
     }
     const lives = [...this.#pids].map(([name, pids]) => `${name} ${pids.join(' ')}`).join(', ');
-    return `each has spoken ${EARLIER}, and ${PROTOCOL_MAX} again: ${lives}`;
+    return `each has spoken ${earlier}, and ${PROTOCOL_MAX} again: ${lives}`;
   }
 
   async #move(process: ClusterProcess, protocol: number): Promise<void> {
@@ -105,18 +107,21 @@ const upgrade: FaultDriver = {
   family: 'process',
   group: 'restart',
   planned: true,
-  text: `SIGTERM to all processes one after the other, each started again with protocol ${EARLIER}; then again with ${PROTOCOL_MAX}`,
+  text: `SIGTERM to all processes one after the other, each started again with protocol ${EARLIER_PROTOCOLS.join(' or ')}; then again with ${PROTOCOL_MAX}`,
   missing: ANYWHERE,
-  inject: async ({ cluster, holdMs }) => {
+  inject: async ({ cluster, holdMs, random }) => {
+    const earlier = pick(random, EARLIER_PROTOCOLS);
     const way = new RollingUpgrade(cluster);
-    const confirmed = way.run(holdMs / 2);
+    const confirmed = way.run(earlier, holdMs / 2);
     confirmed.catch(() => {});
     let undone: Promise<void> | null = null;
     const undo = (): Promise<void> => {
       undone ??= way.undo(confirmed);
       return undone;
     };
-    return { target: `all processes, to ${EARLIER} and back`, cutOff: [], confirmed, undo };
+    // Each process restarts twice.
+    const lastsMs = 2 * cluster.processes.length * STEP_MS;
+    return { target: `all processes, to ${earlier} and back`, cutOff: [], confirmed, lastsMs, undo };
   },
 };
 
