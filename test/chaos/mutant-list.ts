@@ -1,6 +1,6 @@
 /**
- * Deliberate bugs that a run of `ringkeep chaos` must catch: one for each line of its report, taken from test/mutants/.
- * They are in what is tested, nodes, router and client, and not in what tests it.
+ * Deliberate bugs that a run of `ringkeep chaos` must catch. They show that its workloads notice a violation, which test/mutants/
+ * does not. G3, G8 and ranges need none: lab/chaos/breaches.test.ts and lab/check/watch-check.test.ts test their checks directly.
  */
 import type { General } from '../../lab/chaos/verdict.ts';
 import { theOne } from '../mutants/edits.ts';
@@ -24,7 +24,7 @@ function named(name: string): Bug {
 }
 
 /** By the line of the report that has to say `broken`. */
-export const CHAOS_MUTANTS: Readonly<Record<General, ChaosMutant>> = {
+export const CHAOS_MUTANTS: Readonly<Partial<Record<General, ChaosMutant>>> = {
   G1: {
     bug: named('a write is acknowledged at quorum when its leader has it'),
     faults: 'split-one',
@@ -36,12 +36,6 @@ export const CHAOS_MUTANTS: Readonly<Record<General, ChaosMutant>> = {
     faults: 'split-one',
     rounds: 2,
     key: /^register-\d+-\d+$/,
-  },
-  G3: {
-    bug: named('writes at leader that are lost are not counted'),
-    faults: 'split-one',
-    rounds: 2,
-    key: /^early-\d+$/,
   },
   G4: {
     bug: named('deduplication is off'),
@@ -66,12 +60,6 @@ export const CHAOS_MUTANTS: Readonly<Record<General, ChaosMutant>> = {
     faults: 'rolling-restart',
     rounds: 1,
     key: /^early-\d+$/,
-  },
-  G8: {
-    bug: named('a bit of a value is flipped before its checksum is made'),
-    faults: 'flip-wal',
-    rounds: 1,
-    key: /^(insert|hasty|early)-\d+$/,
   },
   G9: {
     bug: named('what is refused with OVERLOADED is handed on all the same'),
@@ -106,12 +94,6 @@ export const CHAOS_MUTANTS: Readonly<Record<General, ChaosMutant>> = {
     faults: 'delay',
     rounds: 1,
     key: /^seen-\d+-\d+$/,
-  },
-  ranges: {
-    bug: named('a watch passes over one entry in ten'),
-    faults: 'jitter',
-    rounds: 1,
-    key: /^follow-/,
   },
   recovery: {
     bug: named('a follower leaves out one entry in a hundred'),

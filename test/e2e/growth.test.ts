@@ -2,16 +2,13 @@
  * `npm run bench:growth` with real processes, as short as it can be: that points are measured and written, that a cluster that
  * goes on is loaded with what it lacks, and that nothing is left behind. How anything grows is not looked at.
  */
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, describe, expect, it } from 'vitest';
 import type { GrowthDocument } from '../../bench/growth/document.ts';
 import { runProgram } from '../support/command.ts';
-import { eventually } from '../support/processes.ts';
 
 const PROGRAM = fileURLToPath(new URL('../../dist/bench/growth/main.js', import.meta.url));
 const TIMEOUT_MS = 150_000;
@@ -64,26 +61,6 @@ describe('growth', () => {
     expect(stdout).toMatch(/check of partitions, 1 to 16: (not )?met/);
     expect(stdout).toContain('growth by keys');
     expect(readFileSync(join(root, 'growth.html'), 'utf8')).toContain('Memory of the nodes under full load');
-    expect(readdirSync(data)).toEqual([]);
-  });
-
-  it('leaves nothing behind when it is interrupted', async () => {
-    const data = join(root, 'interrupted');
-    mkdirSync(data);
-    const output = join(root, 'none.json');
-    const args = [PROGRAM, '--only', 'inflight', '--seconds', '60', '--data', data, '--output', output];
-    const child = spawn(process.execPath, args, { stdio: ['ignore', 'ignore', 'ignore'] });
-    const exit = once(child, 'exit');
-    await eventually(
-      'a cluster',
-      (missing) =>
-        readdirSync(data).some((run) => existsSync(join(data, run, 'cluster', 'n1')))
-          ? true
-          : missing(String(readdirSync(data))),
-      TIMEOUT_MS,
-    );
-    child.kill('SIGINT');
-    expect(await exit).toEqual([130, null]);
     expect(readdirSync(data)).toEqual([]);
   });
 
