@@ -37,7 +37,19 @@ it('splits, kills and pauses, and says that the guarantees held', { timeout: TIM
   const directory = await folder();
   const files = ['--html', join(directory, 'chaos.html'), '--history', join(directory, 'history.jsonl')];
   const { status, stdout, stderr } = await runCommand(
-    ['chaos', '--faults', 'split-one,kill,pause', '--seconds', '40', '--seed', '3', '--json', ...files],
+    [
+      'chaos',
+      '--faults',
+      'split-one,kill,pause',
+      '--rounds',
+      '3',
+      '--seconds',
+      '150',
+      '--seed',
+      '3',
+      '--json',
+      ...files,
+    ],
     { timeoutMs: TIMEOUT_MS },
   );
   expect(status, stderr).toBe(0);
@@ -112,16 +124,4 @@ it('lists every fault and scenario, as docs/CHAOS.md does', async () => {
     .map((line) => line.split(/ +/)[1]!);
   expect(kinds.length).toBeGreaterThan(25);
   for (const kind of kinds) expect(docs, kind).toContain(`\`${kind}\``);
-});
-
-it('flips a bit in a key, which the node finds and G8 counts', { timeout: TIMEOUT_MS }, async () => {
-  const args = ['chaos', '--faults', 'damage', '--rounds', '1', '--partitions', '6', '--seed', '1', '--json'];
-  const { status, stdout, stderr } = await runCommand(args, { timeoutMs: TIMEOUT_MS - 10_000 });
-  expect(status, stderr).toBe(0);
-  const { faults, rulings } = JSON.parse(stdout) as ChaosSummary;
-  expect(faults.map(({ proof }) => proof)).toEqual([expect.stringContaining('in a key: damage_found')]);
-  expect(rulings.find(({ guarantee }) => guarantee === 'G8')).toMatchObject({
-    result: 'held',
-    reason: expect.stringContaining('1 of them flipped bits in keys'),
-  });
 });

@@ -1,37 +1,96 @@
 /**
- * Every fault of `ringkeep chaos` for which this machine has the programs takes effect on real processes, is undone and recovered
- * from, and breaks nothing: one run in which each comes once, alone, and one in which several are on at once.
+ * Each fault of `ringkeep chaos` takes effect on real processes, is undone, and breaks no guarantee. Each has a run of its own, and
+ * one more run has several at once.
  */
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { DRIVERS } from '../../lab/chaos/faults/drivers.ts';
 import type { ChaosSummary } from '../../lab/chaos/summary.ts';
+import type { General } from '../../lab/chaos/verdict.ts';
+import { FRAMES_PROTOCOL, PROTOCOL_MAX } from '../../src/common/limits.ts';
+import { forceFloodRefusal } from '../support/chaos-run.ts';
 import { runCommand } from '../support/command.ts';
+import { requireFault } from '../support/programs.ts';
 
-it('each fault takes effect, and no guarantee is broken', { timeout: 1_900_000 }, async () => {
-  const possible = DRIVERS.filter((driver) => driver.missing({ nodes: [1, 2, 3] }) === null);
-  // Every kind comes before any comes again. The limits are twice what the rounds and their check take on two cores.
-  const rounds = ['--rounds', `${possible.length}`, '--seconds', '1500'];
-  const args = ['chaos', '--scenario', 'alone', ...rounds, '--seed', '11', '--json'];
-  const { status, stdout, stderr } = await runCommand(args, { timeoutMs: 1_800_000 });
-  expect(stdout, stderr).not.toBe('');
-  const summary = JSON.parse(stdout.trim()) as ChaosSummary;
-  for (const { guarantee, result, reason } of summary.rulings)
-    console.log(`${guarantee} ${result}: ${reason}`);
-  expect(status, stderr).toBe(0);
-  const problems = summary.faults.filter(({ proof }) => proof === '');
-  expect(problems.map(({ kind, problem }) => `${kind}: ${problem}`)).toEqual([]);
-  const missing = possible.filter(({ kind }) => !summary.kinds.some((one) => one.kind === kind));
-  expect(missing.map(({ kind }) => kind)).toEqual([]);
+const TIMEOUT_MS = 420_000;
+const SIZE = { nodes: [1, 2, 3] };
+/** The guarantees that every run exercises. */
+const ALWAYS: readonly General[] = ['G2', 'G4', 'session', 'stale', 'ranges', 'recovery'];
+
+/** What a run of one fault has to show beyond that. */
+interface Expectation {
+  readonly seed?: number;
+  readonly held?: readonly General[];
+  readonly proof?: RegExp;
+  /** Part of the reason of the ruling on G8. */
+  readonly damage?: string;
+}
+
+const KILLED_AT_EACH_STEP = {
+  seed: 2,
+  proof: /^killed \w+ when its learner is there, \w+ when its voters change, \w+ when it is done$/,
+};
+const upgradeFrom = (protocol: number, seed: number): Expectation => ({
+  seed,
+  proof: new RegExp(`^each has spoken ${protocol}, and ${PROTOCOL_MAX} again`),
+});
+
+/** By kind of fault. A fault has one run for each entry. */
+const EXPECTATIONS: Readonly<Record<string, readonly Expectation[]>> = {
+  'split-one': [{ held: ['G1', 'G3', 'G6'] }],
+  'kill-router': [{ held: ['G10'] }],
+  // The seeds make the fault draw these versions.
+  'rolling-upgrade': [upgradeFrom(FRAMES_PROTOCOL - 1, 1), upgradeFrom(PROTOCOL_MAX - 1, 3)],
+  damage: [{ held: ['G8'], proof: /in a key: damage_found/, damage: '1 of them flipped bits in keys' }],
+  flood: [{ held: ['G9'] }],
+  'kill-source': [KILLED_AT_EACH_STEP],
+  'kill-target': [KILLED_AT_EACH_STEP],
+  'kill-controller': [KILLED_AT_EACH_STEP],
+};
+
+/** Runs `ringkeep chaos`, which has to end with every exercised guarantee held. */
+async function chaos(args: readonly string[], timeoutMs: number): Promise<ChaosSummary> {
+  const { status, stdout, stderr } = await runCommand(['chaos', ...args, '--json'], { timeoutMs });
+  const context = `ringkeep chaos ${args.join(' ')}\n${stderr}`;
+  expect(stdout, context).not.toBe('');
+  const summary = JSON.parse(stdout) as ChaosSummary;
+  expect(
+    summary.rulings.filter(({ result }) => result === 'broken'),
+    context,
+  ).toEqual([]);
+  expect(status, context).toBe(0);
+  return summary;
+}
+
+describe('takes effect and breaks no guarantee:', () => {
+  for (const driver of DRIVERS) {
+    const { kind } = driver;
+    for (const { seed = 1, held = [], proof = /./, damage = '' } of EXPECTATIONS[kind] ?? [{}]) {
+      it(`${kind}, seed ${seed}`, { timeout: TIMEOUT_MS }, async () => {
+        requireFault(driver.missing(SIZE));
+        if (kind === 'flood') forceFloodRefusal();
+        const args = ['--faults', kind, '--rounds', '1', '--seed', `${seed}`];
+        const { faults, rulings } = await chaos(args, TIMEOUT_MS - 10_000);
+        expect(faults).toMatchObject([{ kind, problem: '', proof: expect.stringMatching(proof) }]);
+        const rulingOn = (wanted: General) => rulings.find(({ guarantee }) => guarantee === wanted)!;
+        for (const ruling of [...ALWAYS, ...held].map(rulingOn))
+          expect(ruling.result, `${ruling.guarantee}: ${ruling.reason}`).toBe('held');
+        expect(rulingOn('G8').reason).toContain(damage);
+      });
+    }
+  }
+});
+
+it('has expectations only of faults that exist', () => {
+  expect(DRIVERS.map(({ kind }) => kind)).toEqual(expect.arrayContaining(Object.keys(EXPECTATIONS)));
 });
 
 it('faults beside each other break no guarantee, and the run comes to its end', {
   timeout: 900_000,
 }, async () => {
+  // The scenario would leave out a fault whose program is missing.
+  for (const driver of DRIVERS) requireFault(driver.missing(SIZE));
   const rounds = ['--mixed', '100', '--rounds', '4', '--seconds', '600'];
-  const args = ['chaos', '--scenario', 'all', ...rounds, '--seed', '5', '--json'];
-  const { status, stdout, stderr } = await runCommand(args, { timeoutMs: 880_000 });
-  expect(status, stderr).toBe(0);
-  const { totals, faults } = JSON.parse(stdout.trim()) as ChaosSummary;
+  const { totals, faults } = await chaos(['--scenario', 'all', ...rounds, '--seed', '5'], 880_000);
   expect(totals.rounds).toBe(4);
   expect(faults.length).toBeGreaterThan(6);
 });

@@ -31,19 +31,6 @@ describe('nodes that come and go', () => {
     expect(totals.operations).toBeGreaterThan(1_000);
   });
 
-  it('while the source, the target and the controller of a move are killed at each of its steps', {
-    timeout: TIMEOUT_MS,
-  }, async () => {
-    const faults = ['--faults', 'kill-source,kill-target,kill-controller', '--rounds', '3'];
-    const { verdict, faults: met } = await chaos(...faults, '--seconds', '300', '--seed', '2');
-    expect(verdict).toBe('held');
-    expect(met).toHaveLength(3);
-    for (const { kind, proof, problem } of met)
-      expect(proof, `${kind}: ${problem}`).toMatch(
-        /^killed \w+ when its learner is there, \w+ when its voters change, \w+ when it is done$/,
-      );
-  });
-
   it('beside other faults', { timeout: TIMEOUT_MS }, async () => {
     const faults = ['--faults', 'join,drain,kill,kill-router,pause,split-one', '--mixed', '100'];
     // It plans join and kill, then drain and kill-router. Of two rounds by chance, neither may have a move.
