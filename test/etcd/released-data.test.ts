@@ -5,7 +5,7 @@ import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { ClusterProcess, freePort } from '../../lab/chaos/cluster/process.ts';
 import { EXPIRY_PROTOCOL } from '../../src/common/limits.ts';
 import { runCommand } from '../support/command.ts';
-import { lacksEtcd, TestEtcd } from '../support/etcd.ts';
+import { TestEtcd } from '../support/etcd.ts';
 import { expectGolden, goldenDirectory, unpackGolden } from '../support/golden.ts';
 import { BEFORE_GATE } from '../support/releases.ts';
 import { Site, soon } from '../support/routers.ts';
@@ -55,7 +55,7 @@ async function expectTakenOver(site: Site, router: string, url: string): Promise
     expect(site.logged(event), event).toEqual([]);
 }
 
-describe.skipIf(lacksEtcd())('a topology of 151c5b3 in etcd', () => {
+describe('a topology of 151c5b3 in etcd', () => {
   beforeAll(async () => {
     etcd = await TestEtcd.start({ members: 1 });
     return () => etcd.stop();

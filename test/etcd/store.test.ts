@@ -18,7 +18,7 @@ import {
   partition,
   read,
 } from '../contract/topology-store-contract.ts';
-import { lacksEtcd, TestEtcd } from '../support/etcd.ts';
+import { TestEtcd } from '../support/etcd.ts';
 import { soon } from '../support/routers.ts';
 
 const TIMEOUT_MS = 5_000;
@@ -65,7 +65,7 @@ function crowded(partitions: number, nodes: number, idLength: number): StoreChan
   return [changed(cluster, { partitions, rebalance }), ...ids.map((id) => node(id, 0)), ...records];
 }
 
-describe.skipIf(lacksEtcd())('EtcdTopologyStore', () => {
+describe('EtcdTopologyStore', () => {
   beforeAll(async () => {
     etcd = await TestEtcd.start();
     return () => etcd.stop();

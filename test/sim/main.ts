@@ -171,7 +171,9 @@ async function main(): Promise<void> {
   const missing = isPlain ? shortfalls(summary) : [];
   for (const text of missing) process.stdout.write(`${text}\n`);
   process.stdout.write(`${summary.line(seconds)}\n`);
-  process.exitCode = summary.failures.length > 0 || missing.length > 0 ? 1 : 0;
+  // A range drawn at random may miss a rare path by chance, so only the fixed ranges fail for that.
+  const lacksCoverage = missing.length > 0 && seeds.from === 1;
+  process.exitCode = summary.failures.length > 0 || lacksCoverage ? 1 : 0;
 }
 
 await main();

@@ -1,5 +1,5 @@
 /** Real members of etcd on loopback, for tests: Debian's `etcd-server` and `etcd-client`, or any others on the PATH. */
-import { type ChildProcess, execFile, spawn, spawnSync } from 'node:child_process';
+import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -10,14 +10,6 @@ import { freePort } from '../../lab/chaos/cluster/process.ts';
 import { requirePackages } from './programs.ts';
 
 const run = promisify(execFile);
-const MISSING = ['etcd', 'etcdctl'].filter((program) => spawnSync(program, ['--help']).error !== undefined);
-
-/** Whether tests that need etcd have to be skipped; that is said. In CI they fail instead. */
-export function lacksEtcd(): boolean {
-  if (MISSING.length === 0 || process.env.CI) return false;
-  console.log(`skipped: ${MISSING.join(' and ')} not found; install Debian's etcd-server and etcd-client`);
-  return true;
-}
 
 interface Member {
   readonly name: string;
