@@ -120,8 +120,8 @@ function silenceOnceReserved(
 }
 
 /**
- * Moves a voter, and once the new voters have a leader, cuts off a quorum of them that leaves one of the previous voters:
- * it commits what only the pair of both sets tells of, and the controllers hear nothing of it and go back.
+ * Moves a voter and waits until any partition has a leader of changed voters. Then isolates a quorum of the new voters, so
+ * that it commits entries while the controllers, which cannot hear it, revert to the previous voters.
  */
 export function strand(injection: Injection): boolean {
   const { cluster } = injection;
@@ -129,8 +129,7 @@ export function strand(injection: Injection): boolean {
   const { world } = cluster;
   moveAway(injection, partition);
   const listener = (record: PartitionRecord): void => {
-    if (record.partition !== partition || record.leader === null || record.previousVoters.length === 0)
-      return;
+    if (record.leader === null || record.previousVoters.length === 0) return;
     const inside = quorumAround(injection, record);
     if (inside === null) return;
     cluster.recordListeners.delete(listener);
