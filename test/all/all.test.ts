@@ -41,6 +41,14 @@ it('keeps results and the seed for one state of the sources, and starts afresh f
   expect(new TestRecord(root, stateOf(root)).get('store')).toBeUndefined();
 });
 
+it('keeps the results of runs that go on at the same time', () => {
+  const root = repository();
+  const [one, other] = [new TestRecord(root, 'state'), new TestRecord(root, 'state')];
+  one.set('store', { passed: true, seed: one.seed, seconds: 1 });
+  other.set('soak', { passed: false, seed: other.seed, seconds: 2 });
+  expect([other.seed, other.get('store')?.passed, one.get('soak')?.passed]).toEqual([one.seed, true, false]);
+});
+
 it('names the command that installs a missing program, and says when root is needed', () => {
   const netns = SUITES.find(({ name }) => name === 'netns')!;
   expect(obstacleOf(netns, { isRoot: true, has: (program) => program !== 'nft' })).toBe(

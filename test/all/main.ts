@@ -23,7 +23,15 @@ function usage(text: string): never {
   process.exit(2);
 }
 
-const { values, positionals } = parseArgs({ options: { list: { type: 'boolean' } }, allowPositionals: true });
+function parseCommandLine() {
+  try {
+    return parseArgs({ options: { list: { type: 'boolean' } }, allowPositionals: true });
+  } catch (error) {
+    return usage((error as Error).message);
+  }
+}
+
+const { values, positionals } = parseCommandLine();
 const names = SUITES.map(({ name }) => name);
 for (const name of positionals)
   if (!names.includes(name)) usage(`there is no suite ${name}; the suites are ${names.join(', ')}`);
@@ -40,6 +48,12 @@ function run(suite: Suite): void {
   const env = { ...process.env, RINGKEEP_SEED: `${seed}` };
   const passed =
     obstacle === null && spawnSync(command, { cwd: ROOT, env, shell: true, stdio: 'inherit' }).status === 0;
+  if (stateOf(ROOT) !== state) {
+    console.error(
+      `test:all: the sources changed while ${suite.name} ran, so its result is not recorded. Run it again`,
+    );
+    process.exit(1);
+  }
   record.set(suite.name, { passed, seed, seconds: Math.round((performance.now() - start) / 1_000) });
 }
 

@@ -1,13 +1,18 @@
 /** The results of `npm run test:all` for one state of the sources, kept in a file so that an interrupted run can resume. */
 import { execFileSync } from 'node:child_process';
 import { createHash, randomInt } from 'node:crypto';
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 
 export interface SuiteResult {
   readonly passed: boolean;
   readonly seed: number;
   readonly seconds: number;
+}
+
+interface StoredRecord {
+  readonly seed: number;
+  readonly results: Readonly<Record<string, SuiteResult>>;
 }
 
 /** Returns the commit, followed by a hash of the uncommitted changes if there are any. */
@@ -27,31 +32,31 @@ export class TestRecord {
   readonly path: string;
   /** Drawn once for each state, so that a failed suite is repeated with the seed that it failed with. */
   readonly seed: number;
-  readonly #results: Record<string, SuiteResult>;
 
   constructor(root: string, state: string) {
     this.path = join(root, '.test-results', `${state}.json`);
     // The lower seeds are those of CI and of regression tests.
-    const fresh = { seed: randomInt(10_000, 10_000_000), results: {} };
-    const stored: { seed: number; results: Record<string, SuiteResult> } = existsSync(this.path)
-      ? JSON.parse(readFileSync(this.path, 'utf8'))
-      : fresh;
-    this.seed = stored.seed;
-    this.#results = stored.results;
-    this.#save();
+    if (!existsSync(this.path)) this.#write({ seed: randomInt(10_000, 10_000_000), results: {} });
+    this.seed = this.#read().seed;
   }
 
   get(suite: string): SuiteResult | undefined {
-    return this.#results[suite];
+    return this.#read().results[suite];
   }
 
+  /** Adds a result to those in the file, where another run may have recorded other suites in the meantime. */
   set(suite: string, result: SuiteResult): void {
-    this.#results[suite] = result;
-    this.#save();
+    this.#write({ seed: this.seed, results: { ...this.#read().results, [suite]: result } });
   }
 
-  #save(): void {
+  #read(): StoredRecord {
+    return JSON.parse(readFileSync(this.path, 'utf8'));
+  }
+
+  #write(record: StoredRecord): void {
     mkdirSync(dirname(this.path), { recursive: true });
-    writeFileSync(this.path, `${JSON.stringify({ seed: this.seed, results: this.#results }, null, 2)}\n`);
+    const temporary = `${this.path}.${process.pid}`;
+    writeFileSync(temporary, `${JSON.stringify(record, null, 2)}\n`);
+    renameSync(temporary, this.path);
   }
 }
