@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path';
 import { build } from 'rolldown';
 import { bundleable } from './bundleable.mjs';
 import { buildCommands } from './commands.mjs';
-import { stampBuild } from './sources.mjs';
+import { finishBuild } from './sources.mjs';
 
 const DIST = join(import.meta.dirname, '../../dist');
 const OUT = join(DIST, 'package');
@@ -111,4 +111,4 @@ for (const { name, exports } of output.filter(({ isEntry }) => isEntry)) {
 const quick = await buildCommands();
 // Last: prepare.mjs knows a finished build by it.
 writeFileSync(join(OUT, 'LICENSES.txt'), licensesOf([...output, ...quick]).join('\n\n'));
-stampBuild();
+finishBuild();

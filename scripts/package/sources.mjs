@@ -1,10 +1,11 @@
 /** Tells whether dist was built from the sources as they are now. Uses only Node's own modules, so it runs before an install. */
 import { createHash } from 'node:crypto';
-import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 
 const ROOT = join(import.meta.dirname, '../..');
 const STAMP = join(ROOT, 'dist/sources.sha256');
+const UNFINISHED = 'unfinished ';
 const FOLDERS = ['src', 'lab', 'bench', 'proto', 'scripts/package'];
 const FILES = [
   'package.json',
@@ -29,9 +30,15 @@ function hashSources() {
   return hash.digest('hex');
 }
 
-/** Records that a build of the present sources has finished. */
-export function stampBuild() {
-  writeFileSync(STAMP, hashSources());
+/** Marks dist as unfinished, and notes the hash of the sources before the compiler reads them. */
+export function beginBuild() {
+  mkdirSync(dirname(STAMP), { recursive: true });
+  writeFileSync(STAMP, UNFINISHED + hashSources());
+}
+
+/** Records that the build has finished. A source that changed after `beginBuild` leaves dist outdated. */
+export function finishBuild() {
+  if (existsSync(STAMP)) writeFileSync(STAMP, readFileSync(STAMP, 'utf8').replace(UNFINISHED, ''));
 }
 
 /** Returns true if a build has finished, and no source has changed since. */
