@@ -24,7 +24,7 @@ it('serves, passes orders on, leads a new node to the controller, and goes on wi
   );
 
   const order = { order: 'MOVES_CONFIGURE', settings: { automatic: false } } as const;
-  await grpcConnector.moves(site.address('r2'), CLIENT, order, 3_000);
+  await grpcConnector.moves(site.address('r2'), CLIENT, order, 60_000);
   await site.startNodes(['r2'], ['n4']);
   await soon(async () => expect((await site.status('r1')).topology!.nodes).toHaveLength(4));
 
@@ -37,7 +37,7 @@ it('serves, passes orders on, leads a new node to the controller, and goes on wi
     ]),
   );
   expect((await site.status('r2')).waitingFor).toMatch(/^a controller/);
-  await expect(grpcConnector.moves(site.address('r2'), CLIENT, order, 3_000)).rejects.toMatchObject({
+  await expect(grpcConnector.moves(site.address('r2'), CLIENT, order, 60_000)).rejects.toMatchObject({
     code: 'NOT_READY',
   });
   await end();

@@ -1,15 +1,9 @@
-/**
- * Keyv over `ringkeep/keyv`: the official test suite of its stores against a real cluster, none of it left out, and what a
- * cluster promises beyond that.
- */
-import keyvTestSuite, { keyvIteratorTests } from '@keyv/test-suite';
+/** What `ringkeep/keyv` promises beyond Keyv's official suite, which test/e2e/keyv-suite.test.ts runs. */
 import { Keyv } from 'keyv';
-import * as test from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { KeyvRingkeep } from '../../src/keyv/index.ts';
 import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
-
-const { afterAll, beforeAll, describe, expect, it } = test;
 
 let cluster: OperatedCluster;
 let db: RingkeepClient;
@@ -21,14 +15,6 @@ beforeAll(async () => {
 afterAll(async () => {
   db?.destroy();
   await cluster?.close();
-});
-
-describe('the official suite', () => {
-  const store = () => new KeyvRingkeep(db, { throwOnErrors: true });
-  keyvTestSuite(test, Keyv, store);
-  keyvIteratorTests(test, Keyv, store);
-  // It sets this process's clock a second ahead for a moment, and the time of a log never goes back.
-  afterAll(() => cluster.advance(1_001));
 });
 
 function openKeyv(namespace: string): Keyv {

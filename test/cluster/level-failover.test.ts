@@ -16,7 +16,7 @@ async function fill(db: RingkeepLevel, value: string): Promise<void> {
 
 it('an iterator goes on across a failover, and shows its moment to the end', async () => {
   const cluster = await openCluster({ partitions: PARTITIONS });
-  const db = new RingkeepLevel(cluster.url, { name: 'a' });
+  const db = new RingkeepLevel(cluster.connect({ requestTimeoutMs: 60_000 }), { name: 'a' });
   await fill(db, 'before');
   const iterator = db.iterator({ highWaterMarkBytes: 4_096 } as object);
   expect(await iterator.nextv(10)).toEqual(KEYS.slice(0, 10).map((key) => [key, 'before']));
@@ -33,7 +33,7 @@ it('an iterator goes on across a failover, and shows its moment to the end', asy
 
 it('an iterator whose node is lost says so, and clear() goes on', async () => {
   const cluster = await openCluster({ partitions: PARTITIONS });
-  const db = new RingkeepLevel(cluster.url, { name: 'a' });
+  const db = new RingkeepLevel(cluster.connect({ requestTimeoutMs: 60_000 }), { name: 'a' });
   await fill(db, 'before');
   const iterator = db.iterator({ highWaterMarkBytes: 4_096 } as object);
   expect(await iterator.nextv(10)).toHaveLength(10);

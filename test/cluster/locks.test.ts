@@ -18,8 +18,9 @@ import { eventually, type OperatedCluster, openCluster } from '../support/cluste
 
 const HOLDER = fileURLToPath(new URL('../support/lock-holder.mjs', import.meta.url));
 const PARTITIONS = 4;
-/** Of locks that shall be lost, and of the one that shall not, however busy the machine is. */
+/** For locks that may be lost at any time. */
 const TTL_MS = 2_000;
+/** For locks that must last on a busy machine, until the test advances the clock. */
 const KEPT_MS = 20_000;
 const WORKERS = 5;
 
@@ -35,7 +36,7 @@ class Holder {
   private readonly child;
 
   constructor(cluster: OperatedCluster, name: string) {
-    this.child = spawn(process.execPath, [HOLDER, cluster.url, name, `${TTL_MS}`], {
+    this.child = spawn(process.execPath, [HOLDER, cluster.url, name, `${KEPT_MS}`], {
       stdio: ['pipe', 'pipe', 'inherit'],
     });
     createInterface({ input: this.child.stdout }).on('line', (line) => this.said.push(JSON.parse(line)));
@@ -81,7 +82,7 @@ it('a holder that was paused for too long cannot write through its fence, and th
     expect(await holder.told('written', 'in time')).toMatchObject({ applied: true, fenced: false });
     holder.signal('SIGSTOP');
   }
-  await cluster.advance(TTL_MS);
+  await cluster.advance(KEPT_MS);
   const next = await db.lock('taken', { ttlMs: KEPT_MS });
   expect(await db.put('taken', 'by the next', { ifFence: next.fence })).toMatchObject({ applied: true });
   await eventually('the end of the other lock', async (missing) =>

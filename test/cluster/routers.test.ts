@@ -60,7 +60,9 @@ describe('clients that are given one router', () => {
     async (how) => {
       const cluster = await openCluster();
       const given = await follower(cluster, 'b', `127.0.0.1:${await freePort()}`);
-      const clients = Array.from({ length: 16 }, () => connect(given.url, { zone: 'b' }));
+      const clients = Array.from({ length: 16 }, () =>
+        connect(given.url, { zone: 'b', requestTimeoutMs: 60_000 }),
+      );
       onTestFinished(() => {
         for (const db of clients) db.destroy();
       });

@@ -96,7 +96,8 @@ async function allHeld(cluster: OperatedCluster): Promise<ShownSalt> {
 it('is read linearizably at copies of a hot key too, in both modes, while it is written and a node dies', async () => {
   const cluster = await openCluster({ partitions: 6, metrics: true });
   const { url, nodes } = cluster;
-  const [direct, routed] = [connect(url, { mode: 'direct' }), connect(url)];
+  const patient = { requestTimeoutMs: 60_000 };
+  const [direct, routed] = [connect(url, { ...patient, mode: 'direct' }), connect(url, patient)];
   try {
     await routed.put(KEY, 0);
     const told = await ok(cluster.run(['salt', KEY, '--copies', '3']));
@@ -176,7 +177,7 @@ it('says what is wrong with a command', async () => {
   };
   expect(await failed(['salt', ''])).toContain('the key has 0 bytes');
   expect(await failed(['salt', 'k', '--keyspace', 'x'.repeat(65)])).toContain('keyspace');
-  expect(await failed(['salt', 'k', '--timeout', '3000'])).toContain('no other node leads a partition');
+  expect(await failed(['salt', 'k', '--timeout', '10000'])).toContain('no other node leads a partition');
   // Nothing is wrong with a key that has no copies.
   expect(await ok(cluster.run(['unsalt', 'k', '--keyspace', 'named']))).toContain('it is one like any other');
   expect((await ok(cluster.run(['salt', '--help']))).replace(/\s+/g, ' ')).toContain(

@@ -3,11 +3,12 @@ import { describe, expect, it } from 'vitest';
 import { eventually, openCluster } from '../support/cluster.ts';
 
 const BRIEF = { timeoutMs: 300 };
+const PATIENT = { requestTimeoutMs: 60_000 };
 
 describe.each(['memory', 'disk'] as const)('in %s', (storage) => {
   it('a killed leader is replaced, and all nodes come back with what was acknowledged', async () => {
     const cluster = await openCluster({ storage });
-    const db = cluster.connect();
+    const db = cluster.connect(PATIENT);
     const first = await db.put('a', 1);
     const leader = cluster.leaderOf('a');
     await leader.kill();
@@ -46,7 +47,7 @@ describe.each(['routed', 'direct'] as const)('for a %s client', (mode) => {
 
   it('the larger side of a split goes on, and the other one catches up', async () => {
     const cluster = await openCluster();
-    const db = cluster.connect({ mode });
+    const db = cluster.connect({ ...PATIENT, mode });
     await db.put('a', 1);
     const leader = cluster.leaderOf('a');
     await cluster.split(

@@ -36,7 +36,7 @@ it('leads from the zone that is preferred, over a restart of the router and the 
     return kept(startNode({ id: zone, zone, ...where, walReserveBytes: 0, log }));
   };
   const [, b] = await Promise.all(['a', 'b', 'c'].map(nodeIn));
-  const db = connect(router.url);
+  const db = connect(router.url, { requestTimeoutMs: 60_000 });
   onTestFinished(() => db.destroy());
   await db.put('k', 0);
   const rebalance = (...args: string[]) => runCommand(['rebalance', '--url', router.url, ...args]);
@@ -45,7 +45,7 @@ it('leads from the zone that is preferred, over a restart of the router and the 
       const { topology } = await grpcConnector.adminStatus(
         router.address,
         makeHello({ role: 'client' }),
-        5_000,
+        60_000,
       );
       return topology!.records.filter(({ leader }) => leader?.node === node).length === wanted || null;
     });

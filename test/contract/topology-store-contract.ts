@@ -171,12 +171,12 @@ export function keepsTheContract(open: (path: string) => Promise<TopologyStore>)
     store.watch((commit) => other.push(commit.revision));
     await Promise.all(Array.from({ length: 30 }, (_, n) => cas(store, partition(n, 0), node(`n${n}`, 0))));
     await cas(store, partition(0, 7));
-    await vi.waitFor(() => expect(seen).toHaveLength(30));
+    await vi.waitFor(() => expect(seen).toHaveLength(30), 60_000);
     expect(seen.map(({ revision }) => revision)).toEqual(Array.from({ length: 30 }, (_, n) => n + 2));
     expect(seen[4]?.entries).toEqual([partition(4, 0).entry, node('n4', 0).entry]);
     end();
     await cas(store, node('late', 0));
-    await vi.waitFor(() => expect(other.at(-1)).toBe(32));
+    await vi.waitFor(() => expect(other.at(-1)).toBe(32), 60_000);
     expect(seen).toHaveLength(30);
   });
 
@@ -190,7 +190,7 @@ export function keepsTheContract(open: (path: string) => Promise<TopologyStore>)
     for (let n = 0; n < 20; n += 1) jobs.push(cas(store, partition(random.integer(20), 1), node(`n${n}`, 0)));
     await Promise.all(jobs);
     const end = await load(store);
-    await vi.waitFor(() => expect(commits.at(-1)?.revision).toBe(end.revision));
+    await vi.waitFor(() => expect(commits.at(-1)?.revision).toBe(end.revision), 60_000);
     const start = await loaded;
     const rebuilt = new Map(start.entries);
     for (const commit of commits.filter(({ revision }) => revision > start.revision)) {

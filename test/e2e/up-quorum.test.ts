@@ -1,11 +1,11 @@
-/** `ringkeep up` on a cluster of which some nodes do not start. */
+/** `ringkeep up` on a cluster of which some nodes do not start, or do not stop. */
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, expect, it } from 'vitest';
+import { afterAll, expect, it, onTestFinished } from 'vitest';
 import { eventually } from '../support/processes.ts';
-import { cleanUpAfterEach, startUp } from '../support/up-cluster.ts';
+import { cleanUpAfterEach, isRunning, startUp } from '../support/up-cluster.ts';
 
 const data = mkdtempSync(join(tmpdir(), 'ringkeep-test-'));
 cleanUpAfterEach();
@@ -49,3 +49,15 @@ it('starts without a node that fails or hangs, keeps trying, and fails without a
   block('n3');
   await expect(start()).rejects.toThrow(/up ended with 1.*n2.*n3/);
 }, 180_000);
+
+it('kills a node that cannot shut down, exits in order before its own deadline, and keeps the data', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'ringkeep-test-'));
+  onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
+  const first = await startUp(['--data', directory, '--partitions', '4']);
+  expect((await first.run(['put', 'k', 'kept', '--timeout', '60000'])).status).toBe(0);
+  process.kill(first.node('n2').pid, 'SIGSTOP');
+  expect(await first.end('SIGTERM')).toBe(0);
+  expect(first.pids.filter(isRunning)).toEqual([]);
+  const second = await startUp(['--data', directory]);
+  expect((await second.run(['get', 'k', '--timeout', '60000'])).stdout).toBe('kept\n');
+});

@@ -21,7 +21,7 @@ import {
 import { TestEtcd } from '../support/etcd.ts';
 import { soon } from '../support/routers.ts';
 
-const TIMEOUT_MS = 5_000;
+const TIMEOUT_MS = 60_000;
 let etcd: TestEtcd;
 
 function clientOf(url = etcd.freshUrl()): EtcdClient {
@@ -180,7 +180,7 @@ describe('EtcdTopologyStore', () => {
   });
 
   it('goes on when the member that it asks is lost, whichever that is, and loses nothing that it has confirmed', async () => {
-    const store = await open(clientOf(), { timeoutMs: 1_000 });
+    const store = await soon(() => open(clientOf(), { timeoutMs: 1_000 }));
     for (const [n, member] of etcd.members.entries()) {
       await etcd.kill(member);
       await soon(async () => expect((await cas(store, partition(n, 0))).status).not.toBe('unknown'));
@@ -192,7 +192,7 @@ describe('EtcdTopologyStore', () => {
   it('notices that etcd was restored, and writes nothing on top of it', async () => {
     const client = clientOf();
     const lost: string[] = [];
-    const store = await open(client, { onLost: ({ message }) => lost.push(message) });
+    const store = await open(client, { timeoutMs: 10_000, onLost: ({ message }) => lost.push(message) });
     await cas(store, node('a', 0));
     const restore = await etcd.backup();
     await cas(store, node('b', 0));

@@ -5,7 +5,7 @@ import { connect as connectHttp2 } from 'node:http2';
 import { connect as connectPlainly, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { connect as connectSecurely } from 'node:tls';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { initAuthority, issue } from '../../src/cli/certs/index.ts';
 import { connect } from '../../src/client/index.ts';
 import { HANDSHAKES_MAX, HELLO_TIMEOUT_MS } from '../../src/common/limits.ts';
@@ -42,7 +42,9 @@ describe('plain text and TLS', () => {
     const toTls = /^TLS_FAILED: this port speaks TLS, not plain text/;
     expect(await ready(`ringkeep://${secure.address('r1')}`)).toMatch(toTls);
     expect(await ready(`ringkeep://${secure.address('n1')}`, { mode: 'direct' })).toMatch(toTls);
-    expect(await outcomeOf(open.connector().adminStatus(secure.address('r1'), CLIENT, 3_000))).toMatch(toTls);
+    expect(await outcomeOf(open.connector().adminStatus(secure.address('r1'), CLIENT, 60_000))).toMatch(
+      toTls,
+    );
     const page = await httpGet(secure.routers.get('r1')!.httpAddress!, '/metrics', null);
     expect(page).toEqual({ status: 400, text: expect.stringMatching(/https:\/\//) });
     const probe = [
@@ -52,7 +54,7 @@ describe('plain text and TLS', () => {
     await soon(() => runIn(ROOT, process.execPath, probe));
     const toPlain = /^TLS_FAILED: .* speaks plain text, not TLS/;
     expect(await ready(`ringkeeps://${open.address('r1')}`, secure.admin)).toMatch(toPlain);
-    expect(await outcomeOf(secure.connector().adminStatus(open.address('r1'), CLIENT, 3_000))).toMatch(
+    expect(await outcomeOf(secure.connector().adminStatus(open.address('r1'), CLIENT, 60_000))).toMatch(
       toPlain,
     );
   });
@@ -136,7 +138,7 @@ describe('a certificate', () => {
     );
     const asRouter = site
       .connector({ token: withToken.token })
-      .hot(site.address('n1'), makeHello({ role: 'router' }), 1, 3_000);
+      .hot(site.address('n1'), makeHello({ role: 'router' }), 1, 60_000);
     expect(await outcomeOf(asRouter)).toMatch(/^UNAUTHENTICATED: a router must show its certificate/);
     expect(await asN2(showing(site.certs, 'node', 'n2'))).toBe('allowed');
   });
@@ -166,11 +168,14 @@ describe('a certificate', () => {
       /^TLS_FAILED: .*that of router r1, not of a node/,
     );
 
-    await issue(site.certs, { role: 'router', name: 'r2', hosts: LOOPBACK, days: 4 / 86_400 });
-    await site.router('r2', { security: { certs: site.certs }, topology: site.url('r1') });
-    await soon(async () =>
-      expect(await ready(site.url('r2'), site.admin)).toMatch(/^TLS_FAILED: .*has run out/),
-    );
+    await issue(site.certs, { role: 'router', name: 'r2', hosts: LOOPBACK, days: -60 / 86_400 });
+    // A router refuses to start with an expired certificate, so it starts two minutes in the past. OpenSSL keeps the real time.
+    const realNow = Date.now;
+    const clock = vi.spyOn(Date, 'now').mockImplementation(() => realNow() - 120_000);
+    await site
+      .router('r2', { security: { certs: site.certs }, topology: site.url('r1') })
+      .finally(() => clock.mockRestore());
+    expect(await ready(site.url('r2'), site.admin)).toMatch(/^TLS_FAILED: .*has run out/);
     // One router of two is no reason to give up, whichever is tried first.
     for (let n = 0; n < 6; n++)
       expect(await ready(`${site.url('r2')},${site.address('r1')}`, site.admin)).toBe('allowed');

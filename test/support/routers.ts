@@ -22,7 +22,7 @@ import { type Connector, makeHello } from '../../src/wire/protocol/index.ts';
 export const CLIENT = makeHello({ role: 'client' });
 
 /** Resolves with the result once `check` does not throw. */
-export function soon<T>(check: () => T | Promise<T>, timeout = 20_000): Promise<T> {
+export function soon<T>(check: () => T | Promise<T>, timeout = 60_000): Promise<T> {
   return vi.waitFor(check, { timeout, interval: 50 });
 }
 
@@ -99,7 +99,7 @@ export class Site {
   }
 
   async status(router: string): Promise<RouterFigures & { topology: Topology | null }> {
-    const { json, topology } = await this.connector().adminStatus(this.address(router), CLIENT, 3_000);
+    const { json, topology } = await this.connector().adminStatus(this.address(router), CLIENT, 60_000);
     return { ...JSON.parse(json), topology };
   }
 

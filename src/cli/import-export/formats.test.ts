@@ -97,7 +97,7 @@ describe('a table', () => {
           await read(lines.map((line) => `${line.join(delimiter)}\r\n`).join(''), { quotes: true }),
         ).toEqual(cells.map(([a, b], id) => `${id}=${JSON.stringify({ a, id: `${id}`, b })}`));
       }),
-      { seed: 26, numRuns: 300 },
+      { numRuns: 300 },
     );
   });
 

@@ -29,9 +29,9 @@ afterEach(async () => {
 function plainClient(address: string) {
   const client = new Client(`dns:${address}`, credentials.createInsecure());
   cleanups.push(() => client.close());
-  return <Q, S>(method: Method<Q, S>, request: Q, deadlineMs = 5000) =>
+  return <Q, S>(method: Method<Q, S>, request: Q, deadlineMs = 30_000, signal?: AbortSignal) =>
     new Promise<{ response: S } | { error: ServiceError }>((resolve) => {
-      client.makeUnaryRequest(
+      const call = client.makeUnaryRequest(
         method.path,
         method.requestSerialize,
         method.responseDeserialize,
@@ -40,6 +40,7 @@ function plainClient(address: string) {
         { deadline: Date.now() + deadlineMs },
         (error, response) => resolve(error === null ? { response: response as S } : { error }),
       );
+      signal?.addEventListener('abort', () => call.cancel());
     });
 }
 
@@ -199,9 +200,10 @@ describe('unary calls', () => {
   });
 
   it('cancel the request when the caller has gone', async () => {
-    const { handler, call, server } = await serve(() => undefined);
-    const result = await call(methods.put, { hello: null, request: putRequest(1) }, 1_000);
-    expect('error' in result && result.error.code).toBe(Status.DEADLINE_EXCEEDED);
+    const caller = new AbortController();
+    const { handler, call, server } = await serve(() => void caller.abort());
+    const result = await call(methods.put, { hello: null, request: putRequest(1) }, undefined, caller.signal);
+    expect('error' in result && result.error.code).toBe(Status.CANCELLED);
     await until(() => handler.sessions[0]?.ends === 1, 'the end');
     expect(handler.sessions[0]?.cancels).toEqual([1]);
     expect(server.stats().unary).toBe(0);
