@@ -48,25 +48,29 @@ const descriptors: FaultDriver = {
     const open = (await readdir(`/proc/${pid}/fd`)).map(Number);
     const limit = Math.max(...open) + 1 + SPARE;
     await setLimit(pid, 'nofile', `${limit}`);
-    // Numbers below that are free again are used first: connections that stay take them.
     const held: Socket[] = [];
-    const { host, port } = parseAddress(node.address);
-    for (let count = limit - open.length; count > 0; count -= 1) {
-      const socket = connect({ host, port });
-      socket.on('error', () => {});
-      held.push(socket);
-    }
+    let undone = false;
+    // Idle connections occupy the descriptors that are free below the limit.
+    const occupy = (count: number): void => {
+      for (let left = count; left > 0 && !undone; left -= 1)
+        held.push(connect(parseAddress(node.address)).on('error', () => {}));
+    };
+    occupy(limit - open.length);
     const confirmed = eventually(
       'a connection that is refused',
       async (missing) => {
         if (node.pid !== pid) return `${node.name} has ended by itself at ${limit} descriptors`;
         const answer = await answerTo(node.address);
-        return answer === 'refused' ? `${limit} descriptors; a new connection is not taken` : missing(answer);
+        if (answer === 'refused') return `${limit} descriptors; a new connection is not taken`;
+        // The node has closed a file or a connection since its descriptors were counted.
+        if (answer === 'answered') occupy(1);
+        return missing(answer);
       },
       CONFIRM_MS,
     );
     confirmed.catch(() => {});
     const undo = async (): Promise<void> => {
+      undone = true;
       for (const socket of held.splice(0)) socket.destroy();
       if (node.pid === pid) await setLimit(pid, 'nofile', before);
       if (!node.running) await node.start().catch(() => {});
