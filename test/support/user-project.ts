@@ -5,8 +5,8 @@ import { join, resolve } from 'node:path';
 import { runProgram } from './command.ts';
 
 export const ROOT = resolve(import.meta.dirname, '../..');
-/** For the slowest of shared machines. */
-export const INSTALL_MS = 300_000;
+/** Only detects a hang. An install from git builds the package, which takes minutes. */
+export const INSTALL_MS = 900_000;
 export const INSTALL = ['install', '--prefer-offline', '--no-audit', '--no-fund', '--omit=dev'];
 
 /** Runs a program to its end, which must be status 0. Resolves with its output. */
