@@ -13,7 +13,7 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
     name: 'rounds of expiry do not grow with the writes',
     breaks: ['G9'],
     edits: [{ in: 'Expiry.startRound', variable: 'growth', to: '0' }],
-    test: 'keeps up with writes that add more expiry times in a round than one entry removes',
+    test: 'keeps up with writes while replication slows down',
   },
   {
     name: 'rounds of expiry do not grow during a backlog',

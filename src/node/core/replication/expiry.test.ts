@@ -269,6 +269,18 @@ describe.each([UNGATED_PROTOCOL, EXPIRY_PROTOCOL])('the leader, with the protoco
     expect(expiry.latenessMs).toBeLessThan(200);
   });
 
+  it('keeps up with writes while replication slows down, which shrinks the base size of a round', () => {
+    const bench = new Bench(gate);
+    const { expiry } = bench.node('a').driver.leadership!;
+    for (let turn = 0; turn < 100; turn++) {
+      bench.latencyMs = turn < 8 ? 20 : 80;
+      bench.sendMany(`${turn}-`, EXPIRY_KEYS_MAX * (turn < 8 ? 2 : 0.5), 1);
+      bench.advance(20);
+    }
+    // Five round trips.
+    expect(expiry.latenessMs).toBeLessThan(800);
+  });
+
   it('keeps up with keys that become due at that rate after their writes have stopped', () => {
     const bench = new Bench(gate);
     bench.latencyMs = 20;
