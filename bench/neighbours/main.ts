@@ -112,11 +112,12 @@ await runStudy<Flags, NeighboursDocument>({
   command,
   quick: { rounds: 1, seconds: 0.5 },
   suffix: ({ quick }) => (quick ? '-quick' : ''),
-  async run({ rounds, seconds }, context, output) {
+  async run({ rounds, seconds, quick }, context, output) {
     const pace = { seconds, warmUpSeconds: WARM_UP_SECONDS, processes: 1 };
     const testbed = await Testbed.open(SIZE, { ...context, pace });
     // Neighbours begin here, and are to take from the cluster's processors no more than they would from another machine.
-    setPriority(constants.priority.PRIORITY_LOW);
+    // A quick run measures nothing, and at the lowest priority its calls would time out on a busy machine.
+    if (!quick) setPriority(constants.priority.PRIORITY_LOW);
     const clients = new Clients(1);
     try {
       await testbed.load(SIZE);
