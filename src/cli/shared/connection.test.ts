@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { RingkeepError } from '../../common/errors.ts';
-import { unreachable } from './connection.ts';
+import { atCluster, REACH_MS, unreachable } from './connection.ts';
+import { reachWith, type SignIn } from './reach.ts';
 
 const URL = 'ringkeep://127.0.0.1:7500';
 
@@ -21,5 +22,18 @@ describe('unreachable', () => {
   it('leaves errors alone that say that somebody answered', () => {
     const error = new RingkeepError('WRONG_CLUSTER', 'it belongs to another cluster');
     expect(unreachable(URL, error)).toBe(error);
+  });
+});
+
+describe('atCluster', () => {
+  const limitOf = (signIn: SignIn, timeout: number): Promise<number> => {
+    const options = { url: URL, json: false, timeout, reach: reachWith(URL, {}, signIn) };
+    return atCluster(options, async (_, timeoutMs) => timeoutMs);
+  };
+
+  it('gives up on a silent address early, unless the server has a password to hash', async () => {
+    expect(await limitOf({ token: 'secret' }, 15_000)).toBe(REACH_MS);
+    expect(await limitOf({ token: 'secret' }, 200)).toBe(200);
+    expect(await limitOf({ username: 'ada', password: 'correct horse' }, 15_000)).toBe(15_000);
   });
 });

@@ -10,6 +10,14 @@ import { type Reach, resolveCluster } from './reach.ts';
 /** A cluster that cannot be reached at all is reported after this, though a request may take longer. */
 export const REACH_MS = 3_000;
 
+/**
+ * Returns how long to wait for the first answer of a cluster, in ms. A sign-in with a password gets the whole `--timeout`, because a
+ * busy server may need seconds to hash it.
+ */
+function firstAnswerMs({ timeout }: ClusterOptions, { access }: Reach): number {
+  return access.password === undefined ? Math.min(timeout, REACH_MS) : timeout;
+}
+
 /** Returns what was met at the address itself: the innermost error, without codes in front. */
 function reasonOf(error: RingkeepError): string {
   let innermost = error;
@@ -56,7 +64,7 @@ export async function withClient<T>(
   const reach = resolveCluster(options);
   const client = connect(reach.url, { requestTimeoutMs: options.timeout, ...reach.access, ...more });
   try {
-    await client.ready({ timeoutMs: Math.min(options.timeout, REACH_MS) });
+    await client.ready({ timeoutMs: firstAnswerMs(options, reach) });
   } catch (error) {
     client.destroy();
     throw error instanceof RingkeepError ? notReached(reach, error) : error;
@@ -103,8 +111,8 @@ export async function atCluster<T>(
   options: ClusterOptions,
   ask: (address: string, timeoutMs: number, connector: Connector) => Promise<T>,
 ): Promise<T> {
-  const timeoutMs = Math.min(options.timeout, REACH_MS);
   const reach = resolveCluster(options);
+  const timeoutMs = firstAnswerMs(options, reach);
   let failure: unknown;
   for (const address of parseClusterUrl(reach.url).map(formatAddress)) {
     try {
