@@ -10,7 +10,7 @@
 import { randomBytes } from 'node:crypto';
 import { connect as connectHttp2 } from 'node:http2';
 import { connect as connectTcp } from 'node:net';
-import { setPriority } from 'node:os';
+import { constants, setPriority } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect as connectTls } from 'node:tls';
 import { credentialsOf } from '#src/client/api/index.ts';
@@ -59,8 +59,17 @@ const refusedKeys: string[] = [];
 let keyspace = '';
 let credentials: Credentials | null = null;
 
-function say(event: object): void {
-  process.stdout.write(`${JSON.stringify(event)}\n`);
+let hasEffect = false;
+
+/**
+ * Reports the first proof that the abuse has an effect. From then on this process has the lowest priority, because it stands for a
+ * client on another machine and should not compete with the servers for CPU. At that priority it could not get so far on a busy machine.
+ */
+function reportEffect(text: string): void {
+  if (hasEffect) return;
+  hasEffect = true;
+  process.stdout.write(`${JSON.stringify({ event: 'effect', text })}\n`);
+  setPriority(constants.priority.PRIORITY_LOW);
 }
 
 function reportAndExit(): void {
@@ -102,7 +111,7 @@ class Flood {
     if (failure.code === 'SESSION_TIME') this.#logTime = failure.logTime;
     if (failure.code !== 'OVERLOADED') return;
     refused += 1;
-    if (refused === 1) say({ event: 'effect', text: 'writes are refused with OVERLOADED' });
+    reportEffect('writes are refused with OVERLOADED');
     if (failure.outcome !== 'not_applied' || failure.retryAfterMs === 0) wrong += 1;
     if (key !== undefined && refusedKeys.length < KEYS_KEPT) refusedKeys.push(key);
   }
@@ -182,7 +191,7 @@ async function readNothing(address: string): Promise<void> {
     if (error) return;
     const requests = Array.from({ length: 64 }, () => requestOf(nextId++, { key, get: LINEARIZABLE_GET }));
     sent += requests.length;
-    if (nextId > 512) say({ event: 'effect', text: `${sent} answers are not read` });
+    if (nextId > 512) reportEffect(`${sent} answers are not read`);
     setTimeout(() => stream.write(frame({ requests }), next), 20);
   };
   stream.write(frame({ hello: makeHello({ role: 'client', clientId: randomBytes(CLIENT_ID_BYTES) }) }), next);
@@ -205,8 +214,7 @@ function sayBeginnings(address: string): void {
       socket.write(credentials !== null && !tls ? HALF_HANDSHAKE : BEGINNINGS[number % BEGINNINGS.length]!);
       sent += 1;
       connected += 1;
-      if (connected === CONNECTIONS)
-        say({ event: 'effect', text: `${connected} connections say nothing more` });
+      if (connected === CONNECTIONS) reportEffect(`${connected} connections say nothing more`);
     });
   }
 }
@@ -214,9 +222,6 @@ function sayBeginnings(address: string): void {
 function main([mode = '', address = '', partitions = '1', space = '']: readonly string[]): void {
   keyspace = space;
   credentials = credentialsOf(undefined, JSON.parse(process.env[ACCESS_VARIABLE] ?? '{}'));
-  // Stands for a machine of its own: what is to be seen is the servers' part, not that of the processor. Handshakes are soon
-  // over, and would not come about on a busy machine.
-  if (mode !== 'half-open-clients') setPriority(19);
   if (mode === 'flood') void new Flood(address, Number(partitions)).run();
   else if (mode === 'slow-reader') for (let number = 0; number < 4; number += 1) void readNothing(address);
   else sayBeginnings(address);
