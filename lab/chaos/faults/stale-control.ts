@@ -83,6 +83,11 @@ function attachments({ cluster }: Scene, router: ClusterProcess): Promise<number
   );
 }
 
+/** Resolves with the highest term in which a router has been the controller; 0 if there is none. */
+async function lastTermOf(router: ClusterProcess): Promise<number> {
+  return Math.max(0, ...(await router.logged('controller_started')).map(({ term }) => Number(term)));
+}
+
 async function controllerPaused(scene: Scene): Promise<Act> {
   const { cluster, controller, standby } = scene;
   const lastsMs = scene.outage(PAUSE_MS);
@@ -99,6 +104,8 @@ async function controllerPaused(scene: Scene): Promise<Act> {
     await changeLeaders(scene, node);
     await scene.pause(lastsMs, from);
     const seconds = Math.round((nowUs() - from) / 1e6);
+    const successorTerm = await lastTermOf(standby);
+    const pausedTerm = await lastTermOf(controller);
     controller.signal('SIGCONT');
     await scene.pause(TEMPTED_MS);
     const writes = Array.from(
@@ -111,6 +118,9 @@ async function controllerPaused(scene: Scene): Promise<Act> {
       const named = (await cluster.status(each)).topology?.routers?.find((router) => router.controller)?.id;
       if (named !== standby.name || again[at] !== attached[at]) obeying.push(each.name);
     }
+    // On an overloaded machine the successor can lose its own lease. A router that then wins a new term may write and be followed.
+    const isReelected = (await lastTermOf(controller)) > Math.max(successorTerm, pausedTerm);
+    confirm(!isReelected, `${standby.name} lost its lease, and ${controller.name} was elected again`);
     scene.demands.push(
       { of: 'cases', what: 'writes of the woken controller', cases: writes },
       { of: 'cases', what: 'nodes that follow it', cases: obeying },
