@@ -277,7 +277,9 @@ class Router {
     this.#log.info('router_stopping', { requests: this.#proxy.stats().requests });
     // Open requests may need a failover: with etcd another router does that from now on, else the controller goes on meanwhile.
     this.#proxy.endWatches();
-    await Promise.all([this.#seat.leave(resigns), this.#server?.stop(graceMs)]);
+    // The controller must stop with the nodes' streams. Otherwise it would take all nodes for dead, and fail their partitions over.
+    const stopController = (): void => this.#desk.close();
+    await Promise.all([this.#seat.leave(resigns), this.#server?.stop(graceMs, stopController)]);
     this.#proxy.stop();
     this.#fallSilent();
     await this.#http?.stop();

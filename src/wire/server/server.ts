@@ -69,9 +69,10 @@ export interface WireServer {
   stats(): ServerStats;
   /**
    * Refuses new streams, asks clients to go, waits until their requests are answered or `graceMs` is over, ends every
-   * stream and closes the port. Resolves when all is closed. Idempotent.
+   * stream and closes the port. Calls `onStreamsEnded` right after it has ended the streams, and resolves when all is
+   * closed. Idempotent; only the arguments of the first call count.
    */
-  stop(graceMs: number): Promise<void>;
+  stop(graceMs: number, onStreamsEnded?: () => void): Promise<void>;
   /** Closes the port and breaks all connections without a word, as the end of a process does. */
   kill(): void;
 }
@@ -179,8 +180,8 @@ class ListeningServer implements WireServer {
     this.#address = { host: listen.host, port };
   }
 
-  stop(graceMs: number): Promise<void> {
-    this.#stopping ??= this.#stop(graceMs);
+  stop(graceMs: number, onStreamsEnded?: () => void): Promise<void> {
+    this.#stopping ??= this.#stop(graceMs, onStreamsEnded);
     return this.#stopping;
   }
 
@@ -192,7 +193,7 @@ class ListeningServer implements WireServer {
     this.#port.breakAll();
   }
 
-  async #stop(graceMs: number): Promise<void> {
+  async #stop(graceMs: number, onStreamsEnded?: () => void): Promise<void> {
     this.#standard.setServing(false);
     const deadline = performance.now() + graceMs;
     for (const stream of this.#clients) stream.goaway();
@@ -206,6 +207,7 @@ class ListeningServer implements WireServer {
     }
     const last = new RingkeepError('SHUTTING_DOWN', 'the process is stopping', 'unknown');
     for (const stream of [...this.#clients, ...this.#pushes]) stream.fail(last);
+    onStreamsEnded?.();
     await until(() => this.#slots.streams === 0, LAST_WORDS_MS);
     this.#port.close();
     this.#injector.destroy();
