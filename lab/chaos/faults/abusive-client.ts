@@ -63,7 +63,8 @@ let hasEffect = false;
 
 /**
  * Reports the first proof that the abuse has an effect. From then on this process has the lowest priority, because it stands for a
- * client on another machine and should not compete with the servers for CPU. At that priority it could not get so far on a busy machine.
+ * client on another machine and should not compete with the servers for CPU.
+ * The priority is not lowered earlier, because on a busy machine the client would then starve before it has any effect.
  */
 function reportEffect(text: string): void {
   if (hasEffect) return;
