@@ -100,3 +100,24 @@ it('shows own writes at once, and absent keys until they are written, within its
     await db.close();
   }
 });
+
+it('serves every repeated read of an unchanged key from the cache, while other keys are written', async () => {
+  const cluster = await openCluster({ partitions: 4 });
+  const db = connect(cluster.url);
+  try {
+    await db.keyspace('pages').put('steady', 1);
+    const pages = db.keyspace<number>('pages', { cache: { maxStalenessMs: 60_000 } });
+    await eventually('the first cache hit', async (missing) => {
+      await pages.get('steady');
+      return pages.cacheFigures!.hits > 0 ? true : missing('none');
+    });
+    const { hits, misses } = pages.cacheFigures!;
+    for (let number = 1; number <= 100; number += 1) {
+      await db.keyspace('pages').put(`other-${number % 8}`, number);
+      expect(await pages.get('steady')).toBe(1);
+    }
+    expect(pages.cacheFigures).toMatchObject({ hits: hits + 100, misses });
+  } finally {
+    await db.close();
+  }
+});

@@ -180,7 +180,7 @@ describe('EtcdTopologyStore', () => {
   });
 
   it('goes on when the member that it asks is lost, whichever that is, and loses nothing that it has confirmed', async () => {
-    const store = await soon(() => open(clientOf(), { timeoutMs: 1_000 }));
+    const store = await open(clientOf(), { timeoutMs: 1_000 });
     for (const [n, member] of etcd.members.entries()) {
       await etcd.kill(member);
       await soon(async () => expect((await cas(store, partition(n, 0))).status).not.toBe('unknown'));
