@@ -103,8 +103,9 @@ describe('EtcdTopologyStore', () => {
   it('writes for a controller only while the seat is of its term', async () => {
     const client = clientOf();
     const term = await write(client, '/seat/controller', 'r1');
+    const fence = { createRevision: term, lease: 0 };
     const lost: string[] = [];
-    const store = await open(client, { term, onLost: ({ message }) => lost.push(message) });
+    const store = await open(client, { fence, onLost: ({ message }) => lost.push(message) });
     expect(await cas(store, node('a', 0))).toMatchObject({ status: 'ok' });
     await etcd.ctl('del', `${client.url.prefix}/seat/controller`);
     await write(client, '/seat/controller', 'r1');
@@ -187,6 +188,27 @@ describe('EtcdTopologyStore', () => {
       await etcd.revive();
     }
     expect((await soon(() => load(store))).entries.size).toBe(3);
+  });
+
+  it('refuses the writes of a controller whose term a restored etcd has given to another router', async () => {
+    const client = clientOf();
+    const elect = async (router: string, lease: number) => {
+      await client.grant(lease, 600, TIMEOUT_MS);
+      const success = [put(`${client.url.prefix}/seat/controller`, router, lease)];
+      return { createRevision: (await client.txn({ success }, TIMEOUT_MS)).revision, lease };
+    };
+    const reader = await open(client);
+    const restore = await etcd.backup();
+    const first = await elect('r1', 2 ** 46 + 1);
+    const lost: string[] = [];
+    const deposed = await open(client, { fence: first, onLost: ({ message }) => lost.push(message) });
+    await restore();
+    await soon(() => load(reader));
+    const second = await elect('r2', 2 ** 46 + 2);
+    expect(second.createRevision).toBe(first.createRevision);
+    expect(await cas(deposed, node('a', 0))).toMatchObject({ status: 'unknown' });
+    expect(lost).toEqual([`UNAVAILABLE: term ${first.createRevision} is over`]);
+    expect(await cas(await open(client, { fence: second }), node('a', 0))).toMatchObject({ status: 'ok' });
   });
 
   it('notices that etcd was restored, and writes nothing on top of it', async () => {

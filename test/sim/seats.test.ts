@@ -33,7 +33,8 @@ describe('faults of controllers with a lease', { timeout: 300_000 }, () => {
 
   // 781: only routers knew of a reservation that a restored etcd had lost.
   // 2133: a write of an earlier run in the same term came late. 2280: a leader that was only late stayed "unavailable".
-  it.each([781, 2133, 2280])('are got over in seed %i', (seed) => {
+  // 5482215: a restored etcd gave the same term to a second router.
+  it.each([781, 2133, 2280, 5482215])('are got over in seed %i', (seed) => {
     expect(() => simulate(seed, {})).not.toThrow();
   });
 

@@ -23,6 +23,7 @@ class MemoryEtcd {
   async txn({ compare = [], success, failure = [] }: Transaction): Promise<TransactionResult> {
     const succeeded = compare.every((condition) => {
       const row = this.rows.get(condition.key);
+      if ('lease' in condition) return (row?.lease ?? 0) === condition.lease;
       return 'value' in condition
         ? row?.value === condition.value
         : (row?.createRevision ?? 0) === condition.createRevision;

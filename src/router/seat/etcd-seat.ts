@@ -177,7 +177,7 @@ export class EtcdSeat {
     if (step !== 'hold') this.#endRun(step === 'resign' ? 'it resigns' : 'it has lost the seat');
     else if (this.#mayAct() && this.#store !== null && head?.storeId !== this.#store.storeId)
       this.#endRun('etcd holds another topology now');
-    else if (this.#term === 0 && !this.#isMoving) void this.#beginRun(seat!.createRevision);
+    else if (this.#term === 0 && !this.#isMoving) void this.#beginRun(seat!);
     if (head?.move !== undefined && head.storeId !== this.#options.movedStoreId())
       this.#note(this.#arriving());
     else if (desk.shell !== null || (step !== 'hold' && this.#candidacy.isFit(performance.now())))
@@ -267,8 +267,9 @@ export class EtcdSeat {
     return false;
   }
 
-  async #beginRun(term: number): Promise<void> {
+  async #beginRun(controllerKey: KeyValue): Promise<void> {
     const { client, desk, log } = this.#options;
+    const term = controllerKey.createRevision;
     const run = ++this.#runs;
     const isPresent = (): boolean => run === this.#runs;
     this.#term = term;
@@ -276,7 +277,7 @@ export class EtcdSeat {
     try {
       const onLost = (error: RingkeepError) => isPresent() && this.#endRun(describe(error));
       const timeoutMs = timesOf(this.#leaseMs).storeCallMs;
-      const store = await openEtcdTopologyStore(client, { term, timeoutMs, onLost });
+      const store = await openEtcdTopologyStore(client, { fence: controllerKey, timeoutMs, onLost });
       if (!isPresent()) return;
       // The term keeps out the late writes of other terms, but not those of an earlier run in this one.
       this.#last?.store.abandon();

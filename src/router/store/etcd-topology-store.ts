@@ -10,6 +10,7 @@ import { assert, RingkeepError } from '../../common/errors.ts';
 import {
   createdAt,
   type EtcdClient,
+  hasLease,
   hasValue,
   type KeyValue,
   put,
@@ -29,8 +30,11 @@ const OPEN_MS = 10_000;
 
 /** How it is opened. */
 export interface EtcdTopologyStoreOptions {
-  /** Of the controller that it writes for; absent: it writes whoever has the seat. */
-  readonly term?: number;
+  /**
+   * The controller's key as its router created it. Every transaction requires that etcd still holds this key. Its revision, which is
+   * the term, is not enough: a restored etcd can give the same revision to the key of another router. If absent, writes are not fenced.
+   */
+  readonly fence?: Pick<KeyValue, 'createRevision' | 'lease'>;
   /** For one transaction. */
   readonly timeoutMs: number;
   /** Told once, when every further call will fail. */
@@ -141,9 +145,10 @@ export class EtcdTopologyStore extends QueuedStore {
   async #commit(commits: readonly StoreCommit[], head: Head | null): Promise<boolean> {
     if (this.#lost !== null) throw this.#lost;
     const keys = this.#keys;
-    const { term, timeoutMs } = this.#options;
+    const { fence, timeoutMs } = this.#options;
     const compare = [hasValue(keys.head, this.#head.text)];
-    if (term !== undefined) compare.push(createdAt(keys.controller, term));
+    if (fence !== undefined)
+      compare.push(createdAt(keys.controller, fence.createRevision), hasLease(keys.controller, fence.lease));
     const success = newestEntries(commits).map((entry) => keys.putEntry(entry));
     if (head !== null) success.push(put(keys.head, head.text));
     const failure = [rangeBelow(keys.store), range(keys.controller)];
@@ -159,9 +164,10 @@ export class EtcdTopologyStore extends QueuedStore {
   }
 
   #catchUp(found: readonly KeyValue[]): void {
-    const { term } = this.#options;
+    const { fence } = this.#options;
     const seat = found.find(({ key }) => key === this.#keys.controller);
-    if (term !== undefined && seat?.createRevision !== term) this.#lose(`term ${term} is over`);
+    if (fence !== undefined && (seat?.createRevision !== fence.createRevision || seat.lease !== fence.lease))
+      this.#lose(`term ${fence.createRevision} is over`);
     const head = this.#keys.headIn(found);
     if (head?.storeId !== this.storeId || head.move !== undefined)
       this.#lose('etcd holds another topology now');

@@ -5,6 +5,7 @@ export {
   type Condition,
   createdAt,
   erase,
+  hasLease,
   hasValue,
   type KeyValue,
   type Operation,

@@ -20,6 +20,7 @@ export interface Range {
 export type Condition = { readonly key: string; readonly result: number; readonly target: number } & (
   | { readonly createRevision: number }
   | { readonly value: string }
+  | { readonly lease: number }
 );
 
 /** One step of a transaction. */
@@ -48,7 +49,7 @@ export interface TransactionResult {
 }
 
 const EQUAL = 0;
-const TARGETS = { createRevision: 1, value: 3 };
+const TARGETS = { createRevision: 1, value: 3, lease: 4 };
 
 /** The key was made at this revision; 0: it is absent. */
 export function createdAt(key: string, createRevision: number): Condition {
@@ -58,6 +59,11 @@ export function createdAt(key: string, createRevision: number): Condition {
 /** The key has this value; null: it is absent. */
 export function hasValue(key: string, value: string | null): Condition {
   return value === null ? createdAt(key, 0) : { key, result: EQUAL, target: TARGETS.value, value };
+}
+
+/** Requires that the key is attached to this lease. Lease 0 matches a key without a lease, and an absent key. */
+export function hasLease(key: string, lease: number): Condition {
+  return { key, result: EQUAL, target: TARGETS.lease, lease };
 }
 
 /** All keys that begin with `folder` and a slash. */

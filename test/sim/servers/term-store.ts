@@ -1,6 +1,6 @@
 /**
  * The topology store of one controller run in the simulated etcd, after src/router/store/etcd-topology-store.ts: calls go in groups,
- * one at a time, each on condition that the seat is of its term and the head the one that it knows. Equal heads mean equal entries, so
+ * one at a time, each on condition that the seat has its term and lease, and the head the one that it knows. Equal heads mean equal entries, so
  * it needs no copy of them.
  * INVARIANT: once its term is over, or etcd holds another store or an older one than was seen, every call fails.
  */
@@ -101,7 +101,7 @@ export class TermStore {
 
   /** The fence. */
   isInTerm({ seat }: EtcdKeys): boolean {
-    return seat?.term === this.seat.term;
+    return seat?.term === this.seat.term && seat.lease === this.seat.lease;
   }
 
   private catchUp(keys: EtcdKeys): void {
