@@ -2,8 +2,8 @@
  * The topology store in etcd, for clusters on several machines. It decides against a copy in memory, and commits each group by one
  * transaction on condition that the head is still that of the copy (`etcd-keys.ts`). If it is not, it reads all and decides again.
  * INVARIANT: nothing is answered from the copy without that transaction, reads neither.
- * INVARIANT: a store with a term writes only while the controller's key is of that term; once it is not, or etcd holds another store
- * or an older one than was seen, every call fails.
+ * INVARIANT: a store with a fence writes only while the controller's key has that term and lease. Once it has not, or etcd holds
+ * another store or an older one than was seen, every call fails.
  */
 import { randomBytes } from 'node:crypto';
 import { assert, RingkeepError } from '../../common/errors.ts';

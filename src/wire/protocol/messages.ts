@@ -34,7 +34,7 @@ export interface Welcome {
   keyBytesMax: number;
   valueBytesMax: number;
   storeId: string; // of a router's topology store
-  term?: number; // of a controller with a lease in etcd: a later controller has a higher one
+  term?: number; // of a controller with a lease in etcd: a later one has a higher term, unless etcd was restored
   standby?: boolean; // a router that is not the controller: it gives no orders on this stream
 }
 /** An operating error (src/common/errors.ts). */

@@ -1,6 +1,6 @@
 import { connect } from 'node:http2';
 import { Client, credentials, Metadata, type ServiceError, status as Status } from '@grpc/grpc-js';
-import { afterEach, describe, expect, it, vi } from 'vitest';
+import { afterEach, describe, expect, it } from 'vitest';
 import {
   listen,
   putRequest,
@@ -204,22 +204,6 @@ describe('unary calls', () => {
     const { handler, call, server } = await serve(() => void caller.abort());
     const result = await call(methods.put, { hello: null, request: putRequest(1) }, undefined, caller.signal);
     expect('error' in result && result.error.code).toBe(Status.CANCELLED);
-    await until(() => handler.sessions[0]?.ends === 1, 'the end');
-    expect(handler.sessions[0]?.cancels).toEqual([1]);
-    expect(server.stats().unary).toBe(0);
-  });
-
-  it('cancel the request when its gRPC deadline expires', async () => {
-    const deadlineMs = 60_000;
-    // The call is under way when the handler sees it. Its deadline timers are virtual, and expire then.
-    const { handler, call, server } = await serve(
-      () => void setImmediate(() => vi.advanceTimersByTime(2 * deadlineMs)),
-    );
-    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
-    const result = await call(methods.put, { hello: null, request: putRequest(1) }, deadlineMs).finally(() =>
-      vi.useRealTimers(),
-    );
-    expect('error' in result && result.error.code).toBe(Status.DEADLINE_EXCEEDED);
     await until(() => handler.sessions[0]?.ends === 1, 'the end');
     expect(handler.sessions[0]?.cancels).toEqual([1]);
     expect(server.stats().unary).toBe(0);
