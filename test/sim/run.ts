@@ -6,6 +6,8 @@
  */
 import { partitionOf } from '../../src/common/hash.ts';
 import { MOVE_BYTES_MIN } from '../../src/common/limits.ts';
+import type { PartitionRecord } from '../../src/common/topology.ts';
+import { isMember } from '../../src/router/controller/state/index.ts';
 import { describeKey, judge } from './checks/history.ts';
 import { isRanged } from './clients/range-readers.ts';
 import type { WorkloadClient } from './clients/workload.ts';
@@ -272,7 +274,8 @@ function isLevel(cluster: Cluster): boolean {
 /**
  * Whether the moves have come to an end: nothing is under way, and, unless somebody has aborted the plan, or nobody has asked for one,
  * nothing would be planned anew, every partition has the voters that are wanted, and none is on a node that leaves without being told
- * to be stuck.
+ * to be stuck. If a node has left after the replication factor was raised, there can be fewer members than that factor: a partition
+ * then needs a voter on every member.
  */
 function isBalanced(cluster: Cluster): boolean {
   const { controller: running, ghosts, invariants, nodeRecords } = cluster;
@@ -285,9 +288,14 @@ function isBalanced(cluster: Cluster): boolean {
   if (status.state === 'aborted' || topology.moves?.automatic === false) return true;
   if (running!.preview() > 0) return false;
   const stuck = new Set(status.stuck.map(({ partition, node }) => `${partition} ${node}`));
+  const members = topology.nodes.filter(isMember).map(({ id }) => id);
+  const hasWantedVoters = ({ voters }: PartitionRecord): boolean =>
+    voters.length === topology.replicationFactor ||
+    (voters.length < topology.replicationFactor &&
+      members.every((id) => voters.some(({ node }) => node === id)));
   return records.every(
     (record) =>
-      record!.voters.length === topology.replicationFactor &&
+      hasWantedVoters(record!) &&
       record!.voters.every(
         ({ node }) =>
           nodeRecords.get(node)?.membership !== 'NODE_LEAVING' || stuck.has(`${record!.partition} ${node}`),
