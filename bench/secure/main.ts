@@ -44,8 +44,8 @@ function cpuMsOf({ cluster }: Testbed): number {
   return each.reduce((sum: number, cpuMs) => sum + cpuMs!, 0);
 }
 
-/** Resolves with the figure of one run. */
-async function measure(testbed: Testbed, load: Load): Promise<number> {
+/** Resolves with the result of one run. If no operation completes in it, as on a very busy machine, the run is made longer. */
+async function measure(testbed: Testbed, load: Load, durationMs: number): Promise<number> {
   const { operation, mode, inFlight } = load;
   let serversPercent = 0;
   // The samples of the harness are of whole seconds, which need not be those that are measured.
@@ -55,23 +55,26 @@ async function measure(testbed: Testbed, load: Load): Promise<number> {
     await delay(endAt - monotonicMs());
     serversPercent = (100 * (cpuMsOf(testbed) - before)) / (monotonicMs() - from);
   };
-  const run = await testbed.run({ ...SIZE, inFlight }, operation === 'put' ? 1 : 0, { mode }, during);
+  const putShare = operation === 'put' ? 1 : 0;
+  const run = await testbed.run({ ...SIZE, inFlight }, putShare, { mode, durationMs }, during);
   const [failure] = run.failures;
-  if (failure !== undefined || run.throughput === 0)
-    throw new RingkeepError('UNAVAILABLE', `${titleOf(load)}: ${failure?.code ?? 'no operation has ended'}`);
+  if (failure !== undefined) throw new RingkeepError('UNAVAILABLE', `${titleOf(load)}: ${failure.code}`);
+  // This ends: an operation that never completes fails with its timeout.
+  if (run.throughput === 0) return measure(testbed, load, 2 * durationMs);
   if (isSingle(load)) return percentileMs(run.all, 50);
   const percent = run.clients.reduce((sum, { cpuPercent }) => sum + cpuPercent, serversPercent);
   return (percent * 10_000) / run.throughput;
 }
 
 /** The round before the first is not counted: all processes compile in it. */
-async function measurePairs(testbeds: Testbeds, rounds: number, { say }: Host): Promise<Pair[]> {
+async function measurePairs(testbeds: Testbeds, rounds: number, { say, pace }: Host): Promise<Pair[]> {
   const pairs: Pair[] = [];
   for (let round = 0; round <= rounds; round += 1) {
     say(round === 0 ? 'warming up' : `round ${round} of ${rounds}`);
     for (const load of LOADS) {
       const pair = { load, open: 0, secure: 0 };
-      for (const side of orderOf(SIDES, round + 1)) pair[side] = await measure(testbeds[side], load);
+      for (const side of orderOf(SIDES, round + 1))
+        pair[side] = await measure(testbeds[side], load, pace.seconds * 1_000);
       say(`  ${titleOf(load)}: ${SIDES.map((side) => `${side} ${figureText(load, pair[side])}`).join(', ')}`);
       if (round > 0) pairs.push(pair);
     }

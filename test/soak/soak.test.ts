@@ -8,6 +8,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
 import { connect, type Keyspace, RingkeepError } from '../../src/client/index.ts';
 import { createRandom, type Random } from '../../src/common/random.ts';
+import type { MovesReply } from '../../src/wire/protocol/index.ts';
 import { runCommand } from '../support/command.ts';
 import { type ProcessCluster, startCluster } from '../support/processes.ts';
 
@@ -141,8 +142,27 @@ class Soak {
         await victim.kill('SIGKILL');
         await victim.start();
         this.counts.kills++;
-        const { moves } = await cluster.whenMoved(HANG_MS);
+        const { moves } = await this.#whenMoved();
         this.counts.moves += moves.length;
+      }
+    }
+  }
+
+  /**
+   * Waits for all moves to end, and fails only if they make no progress for HANG_MS. On a busy machine, transfers yield to the
+   * writers and run at their minimum rate, so a healthy plan can take longer than that.
+   */
+  async #whenMoved(): Promise<MovesReply> {
+    for (let previous = ''; ; ) {
+      try {
+        return await this.#cluster.whenMoved(HANG_MS);
+      } catch (error) {
+        const { moves } = await this.#cluster.moves({ order: 'MOVES_TELL' });
+        const progress = moves
+          .map(({ partition, state, copied }) => `${partition} ${state} ${copied}`)
+          .join();
+        if (progress === previous) throw error;
+        previous = progress;
       }
     }
   }
